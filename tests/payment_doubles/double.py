@@ -1,4 +1,7 @@
-"""The base class for fake payment providers, which record requests and can inject failures."""
+"""The base class for fake payment providers, which record requests and can inject failures.
+
+A variable named `page` holds a `Payment`, which also stands for its hosted checkout page.
+"""
 
 import json
 import re
@@ -40,7 +43,7 @@ class ProviderRequest:
 
     @property
     def steps(self):
-        """The path in parts, without the version."""
+        """The segments of the path, without the API version."""
         return self.path.strip("/").split("/")[1:]
 
 
@@ -174,14 +177,14 @@ class Double:
         self._server.server_close()
 
     def respond(self, request: httpx.Request) -> httpx.Response:
-        """The handler of an `httpx.MockTransport`."""
+        """Handle a request for an `httpx.MockTransport`."""
         response = self.answer(_parse(request.method, str(request.url), request.headers, request.content))
         if response is None:
             raise httpx.ReadTimeout("no answer")
         return httpx.Response(response[0], json=response[1])
 
     async def send(self, method, url, headers, body):
-        """Replaces `Transport.send`, without a socket."""
+        """Handle a request in place of `Transport.send`, without a socket."""
         response = self.answer(_parse(method, url, headers, body))
         if response is None:
             raise OutcomeUnknown("the provider did not answer")

@@ -17,9 +17,9 @@ SETTLEMENT_PERMISSIONS = {
     "refunds": "refunds.read",
     "chargebacks": "payments.read",
 }
-"""What a token needs beside `settlements.read` for the parts of a settlement."""
+"""The permission that each list of a settlement requires in addition to `settlements.read`."""
 OPEN_MINUTES = {"ideal": 15, "creditcard": 30, "paypal": 3 * 1440, "banktransfer": 12 * 1440}
-"""When the payments of a method expire. Only a bank transfer can be cancelled."""
+"""The minutes until an unpaid payment expires, by payment method."""
 DUPLICATE_REFUND_S = 3600
 _UNREACHABLE = re.compile(r"[^.]+|.*\.(localhost|local)|(127|10|192\.168)\.[\d.]+")
 AT = "2030-03-17T17:46:40+00:00"
@@ -89,17 +89,17 @@ class MollieDouble(Double):
         return {"provider": self.name, "secret": self.secret, "books_secret": BOOKS_KEY, "methods": methods}
 
     def payment_id(self, page):
-        """The platform's id of a payment."""
+        """Return Veltrix's id of a payment."""
         return page.sent["metadata"]["payment"]
 
     def minor(self, page, amount=None):
-        """An amount of a payment, or all of it, in minor units."""
+        """Convert `amount`, by default the payment's total, to minor units."""
         return int(
             (_value(page) if amount is None else amount) * 10 ** DIGITS[page.sent["amount"]["currency"]]
         )
 
     def methods(self, page):
-        """The methods that the payment's page offers."""
+        """Return the payment methods that the checkout page offers."""
         return page.sent.get("method") or list(self.activated)
 
     def sell_in_other_shop(self, metadata):
@@ -131,7 +131,7 @@ class MollieDouble(Double):
             self._send_webhook(self.payments[payment])
 
     def win_dispute(self, payment):
-        """The chargeback is reversed."""
+        """Simulate the reversal of a chargeback."""
         with self.lock:
             page = self.payments[payment]
             page.disputed, page.dispute_status = False, "won"
@@ -142,7 +142,7 @@ class MollieDouble(Double):
         return Decimal(amount_minor).scaleb(-2)
 
     def refund_in_dashboard(self, payment, amount_minor):
-        """The organizer refunds at Mollie, where metadata can be any text."""
+        """Simulate a refund in Mollie's dashboard, where metadata can be any text."""
         with self.lock:
             page = self.payments[payment]
             value = Decimal(amount_minor).scaleb(-DIGITS[page.sent["amount"]["currency"]])
@@ -163,7 +163,7 @@ class MollieDouble(Double):
                             self._send_webhook(page)
 
     def do(self, request):
-        """Answer a request."""
+        """Authorize a request and return its response body, or raise `Refused`."""
         if request.secret == BOOKS_KEY and request.steps in (["payments"], ["refunds"]):
             if f"{request.steps[0]}.read" not in self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
@@ -347,7 +347,7 @@ class MollieDouble(Double):
         }
 
     def _settlement_item(self, transaction):
-        """A payment, a refund or a chargeback of a settlement."""
+        """Serialize a transaction as a settlement's payment, refund or chargeback."""
         currency = transaction.page.sent["amount"]["currency"]
         amount = _money(
             transaction.refund.amount if transaction.refund else _value(transaction.page), currency

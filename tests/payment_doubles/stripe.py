@@ -1,6 +1,7 @@
 """A test double of Stripe's HTTP API: Checkout sessions, refunds, disputes and payouts.
 
-A `page` is the double's record of one payment and its hosted checkout page.
+A `page` is the double's record of one payment and its hosted checkout page. Serializers with `whole=True`
+include nested objects instead of their ids, as Stripe's `expand[]` does.
 """
 
 import hashlib
@@ -25,7 +26,7 @@ _CODES = {
 DIGITS = {code: digits for digits, codes in _CODES.items() for code in codes.split()}
 """How many decimals Stripe's amounts have."""
 STEPS = {"ISK": 100, "UGX": 100} | dict.fromkeys(_CODES[3].split(), 10)
-"""Amounts in these currencies are multiples of this."""
+"""The number by which an amount must be divisible, by currency."""
 METHODS = {"card": DIGITS, "paypal": ("CHF", "EUR", "GBP", "USD"), "ideal": ("EUR",), "twint": ("CHF",)}
 """The activated payment methods, with their currencies."""
 LOCALES = {"auto", "da", "de", "en", "es", "fr", "it", "ja", "nl", "pl", "pt"}
@@ -37,7 +38,7 @@ MINUTE_S = 60
 
 
 def now_ms():
-    """The time that signatures are made with."""
+    """Return the current time, for webhook signatures."""
     return round(time.time() * 1000)
 
 
@@ -51,7 +52,7 @@ class StripeDouble(Double):
     account_id = "acct_1Acme"
     activated = METHODS
     read_only_resources = ()
-    """What the key may not write, by the first part of the path."""
+    """The resources that the API key may not write, named by their first path segment."""
     unreadable_resources = ()
     secret = KEY
     signing_secret = "whsec_test"
@@ -62,15 +63,15 @@ class StripeDouble(Double):
         return {"provider": self.name, "secret": self.secret, "notice_secret": self.signing_secret}
 
     def methods(self, page):
-        """The methods that the payment's page offers."""
+        """Return the payment methods that the checkout page offers."""
         return [name for field, name in page.sent.items() if field.startswith("payment_method_types")]
 
     def payment_id(self, page):
-        """The platform's id of a payment."""
+        """Return Veltrix's id of a payment."""
         return page.sent["client_reference_id"]
 
     def minor(self, page, amount=None):
-        """An amount of a payment, or all of it, in minor units."""
+        """Return `amount`, by default the payment's total, in minor units."""
         return _amount(page) if amount is None else amount
 
     def has_expired(self, page):
@@ -110,7 +111,7 @@ class StripeDouble(Double):
         return amount_minor
 
     def lose_dispute(self, session):
-        """The bank keeps the money."""
+        """Close a dispute as lost, so that the money stays withdrawn."""
         with self.lock:
             self.payments[session].dispute_status = "lost"
             self._send_webhook(
@@ -118,7 +119,7 @@ class StripeDouble(Double):
             )
 
     def win_dispute(self, session):
-        """The bank returns the money."""
+        """Close a dispute as won, and return the amount to the balance."""
         with self.lock:
             self.payments[session].dispute_status = "won"
             self.move("dispute_reversal", _amount(self.payments[session]), 0, self.payments[session])
@@ -127,7 +128,7 @@ class StripeDouble(Double):
             )
 
     def refund_in_dashboard(self, session, amount):
-        """The organizer refunds at Stripe."""
+        """Simulate a refund that the organizer makes in Stripe's dashboard."""
         with self.lock:
             page = self.payments[session]
             self._send_webhook("refund.created", self._refund_object(self.add_refund(page, amount, {})))
@@ -148,7 +149,7 @@ class StripeDouble(Double):
             self._send_webhook("refund.updated", self._refund_object(stored))
 
     def do(self, request):
-        """Answer a request."""
+        """Authorize a request and return its response body, or raise `Refused`."""
         if request.secret not in (self.secret, NARROW_KEY):
             raise Refused(401, _error(f"Invalid API Key provided: {_masked(request.secret)}"))
         if request.method == "POST" and request.steps[0] in self.read_only_resources:

@@ -41,7 +41,7 @@ KEYS = {
     " ": (32, " "),
     "ArrowLeft": (37, ""),
 }
-"""Code and text of the keys that `press` knows."""
+"""The virtual key code and the typed text of each key that `press` supports."""
 _FIND_BY_LABEL = """(kinds, name, group) => {
   const text = (node) => node?.textContent.trim().split("\\n")[0];
   const top = document.querySelector(":popover-open, dialog[open]") ?? document;
@@ -109,6 +109,7 @@ _DAMAGED_TEXT = """document.fonts.ready.then(() => {
   }
   return [...faults];
 })"""
+"""A script that lists visible texts that are cut off or overlap."""
 _CLOSING_S = 10
 _READ_BYTES = 1 << 20
 _INTERRUPTIONS_MAX = 5
@@ -120,7 +121,7 @@ os.dup2(10, 3)
 os.dup2(11, 4)
 os.execv(sys.argv[3], sys.argv[3:])
 """
-"""Starts the browser with its pipe where it expects it: it reads from file descriptor 3 and writes to 4."""
+"""A script that starts Chromium with the DevTools pipe on file descriptors 3 (input) and 4 (output)."""
 
 
 class Interrupted(Exception):
@@ -168,10 +169,10 @@ class Browser:
         self._running = running
         self._session = ""
         self._workers: dict[str, str] = {}
-        """The sessions of service workers, which have a network of their own."""
+        """The DevTools sessions of service workers, whose network is emulated separately."""
         self._events: list[dict[str, Any]] = []
         self.errors: list[str] = []
-        """What the pages wrote to the console as errors, and their scripts' exceptions."""
+        """The pages' console errors and uncaught exceptions."""
         self._profile = self._call("Target.createBrowserContext", {}, None)
         target = self._call("Target.createTarget", {"url": "about:blank"} | self._profile, None)["targetId"]
         self._session = self._call("Target.attachToTarget", {"targetId": target, "flatten": True}, None)[
@@ -205,7 +206,7 @@ class Browser:
         await asyncio.to_thread(self._call, "Page.addScriptToEvaluateOnNewDocument", {"source": source})
 
     async def plug_in_authenticator(self) -> None:
-        """Give this tab an authenticator for passkeys, whose owner confirms everything."""
+        """Add a virtual passkey authenticator that approves every request."""
         kind = {"protocol": "ctap2", "transport": "internal", "hasResidentKey": True}
         capabilities = {
             "hasUserVerification": True,
@@ -282,7 +283,7 @@ class Browser:
         await self.leave(self._click(name, group, "a, button, summary"))
 
     async def open_dialog(self, name: str, group: str = "") -> None:
-        """Click a link or button whose answer appears in a dialog, and wait for that."""
+        """Click a link or button that loads a dialog, and wait until the dialog is open."""
         await self.click(name, group)
         await self.until("!document.querySelector('[aria-busy]')")
         assert await self.run("!!document.querySelector('dialog[open]')"), name
@@ -350,7 +351,7 @@ class Browser:
         return await asyncio.to_thread(self._evaluate, script)
 
     async def picture(self, area: dict[str, float], quality: int) -> bytes:
-        """An area of the page (`x`, `y`, `width`, `height`, and the `scale` of the result), as WebP."""
+        """Return a WebP screenshot of `area`, which has the keys `x`, `y`, `width`, `height` and `scale`."""
         params = {"format": "webp", "quality": quality, "clip": area}
         response = await asyncio.to_thread(self._call, "Page.captureScreenshot", params)
         return base64.b64decode(response["data"])
@@ -371,7 +372,7 @@ class Browser:
         return elements
 
     async def damaged_text(self) -> list[str]:
-        """The visible texts that overlap another text, or leave their frame or the window."""
+        """Return the visible texts that overlap another text, or overflow their container or the window."""
         faults: list[str] = await self.run(_DAMAGED_TEXT)
         return faults
 
@@ -427,7 +428,10 @@ class Browser:
 
 
 def chromium() -> str:
-    """The browser's path. Without a browser the test is skipped, or fails where engines are required."""
+    """Return Chromium's path.
+
+    If it is missing, skip the test, or fail if the run requires external programs.
+    """
     program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
     return program or unavailable("the pages in a browser: Chromium is missing (apt-get install chromium)")
 
@@ -466,7 +470,7 @@ def _start_browser(directory: Path, *options: str) -> Iterator[BrowserProcess]:
 
 
 class _Shared:
-    """The browser that the tests of this process share: to start one takes seconds."""
+    """The browser that all tests of this process share, because starting one takes seconds."""
 
     def __init__(self) -> None:
         self._stack = ExitStack()
@@ -504,7 +508,7 @@ def browser(directory: Path, *options: str) -> Iterator[Browser]:
 
 @lru_cache
 def axe() -> str:
-    """The source of axe-core, which `make clients` gets."""
+    """Return the source of axe-core, which `make clients` installs."""
     script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
     tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
     path = tools / "node_modules/axe-core/axe.min.js"

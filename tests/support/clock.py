@@ -1,7 +1,10 @@
-"""The time of a test, for the whole process. Tests change the date through `wall_clock`.
+"""A pytest plugin that controls the process's clock during a test.
 
-Each fast test begins at `START`. An async fast test runs on virtual time until it starts a thread or uses a
-socket, because the event loop cannot know when those will answer.
+Tests change the date through `wall_clock`.
+
+Each test in `tests/fast` begins at `START`. Async tests there run on virtual time, in which sleeps take no
+real time. Virtual time ends when a test starts a thread or uses a socket, because the event loop cannot know
+how long to wait for either.
 """
 
 from __future__ import annotations
@@ -31,7 +34,10 @@ _start_thread = threading.Thread.start
 
 
 class WallClock:
-    """The date and the time of day. Changing them fires no timer: `asyncio.sleep` does that."""
+    """The date and time that a test sees.
+
+    Changing them fires no asyncio timers; use `asyncio.sleep` for that.
+    """
 
     def __init__(self) -> None:
         self.is_virtual = False

@@ -1,4 +1,9 @@
-"""Parsing form answers and names from the cells of imported spreadsheets."""
+"""Tests for parsing form answers and names when an organizer imports a guest list from a spreadsheet.
+
+Most tests give an event one form question, with the key "it" and the column heading "It". `send` uploads a
+file to the in-memory platform, and `people` lists who was registered. "std" is the event's ticket type. Among
+the dates, 33231 is Excel's serial number for 24 December 1990.
+"""
 
 from __future__ import annotations
 
@@ -122,7 +127,7 @@ async def test_day_month_order_is_inferred_from_the_column_or_must_be_given(cell
     assert await import_cells("date", cells, query) == days
 
 
-async def test_a_list_with_semicolons_has_days_first():
+async def test_semicolon_separated_file_is_read_with_the_day_before_the_month():
     """Spreadsheet programs use semicolons in locales with a decimal comma."""
     assert await import_cells("date", ["10/3/2031"], separator=";") == ["2031-03-10"]
 
@@ -164,7 +169,7 @@ def test_date_is_ambiguous_in_a_column_with_mixed_day_month_order():
 
 
 def formatted(code, value):
-    """Return a workbook in which a number is shown by a format."""
+    """Return an XLSX file whose only answer is `value` with the number format `code`."""
     content = io.BytesIO()
     book = xlsxwriter.Workbook(content)
     sheet = book.add_worksheet("Gäste")
@@ -231,7 +236,7 @@ async def test_total_row_does_not_prevent_reordering_names(heading, last):
         assert [name for name, _, _ in await people(platform, event)] == ["Hans Müller", "Ada King"]
 
 
-async def test_unanswered_accept_imports_incomplete_rows_with_warnings():
+async def test_rows_without_required_answers_are_imported_with_warnings_on_request():
     async with running_platform() as platform:
         form = {"questions": [{"key": "rules", "label": "Rules", "kind": "consent", "required": True}]}
         event = await platform.open_event(**ROOM, form=form)

@@ -1,4 +1,8 @@
-"""Sending organizers' open tasks to chat webhooks in the Slack and ntfy formats."""
+"""Tests for sending tasks to chat webhooks in the Slack and ntfy formats.
+
+A task is a to-do item for an organizer, such as an application to answer. Its chat message has three lines:
+the task's text, its subject (the event's title) and a link.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +34,7 @@ def task(subject):
 
 
 @pytest.mark.parametrize("format_", [WebhookFormat.SLACK, WebhookFormat.NTFY])
-def test_a_title_cannot_mention_or_link(format_):
-    """Only the task's own link is left."""
+def test_event_title_cannot_inject_mentions_or_links(format_):
     title = "<!channel> @all ~town #news [x](https://shop.example.com) tel:123 &commat;here"
     body, _ = chat_message(format_, [task(title)], URL)
     text = json.loads(body)["text"] if format_ is WebhookFormat.SLACK else body.decode()

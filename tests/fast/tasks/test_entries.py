@@ -1,4 +1,8 @@
-"""The organizer's task for draw (lottery) entries whose confirmation mail bounced."""
+"""Tests the organizer's task (to-do item) for ticket lottery entries whose confirmation mail bounced.
+
+An entry takes part in the lottery ("draw") only after its mailed link is opened, so the organizer is asked to
+correct the address. `beacon=False` creates a draw that needs no public randomness service.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,11 @@ from veltrix.ports.notification.channel import Attempt, Sent
 
 
 @in_simulated_time
-async def test_a_bounced_entry_is_a_task_until_it_is_corrected_or_too_late():
-    """The corrected address gets one mail, whose link confirms the entry."""
+async def test_bounced_entry_is_a_task_until_it_is_corrected_or_the_draw_has_closed():
+    """Both mails bounce, and only Ada's mistyped address is corrected.
+
+    Each `advance_to_task_review` skips six minutes, so the second call passes the draw's closing time.
+    """
 
     async def refuse(_mail):
         return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
@@ -22,13 +29,13 @@ async def test_a_bounced_entry_is_a_task_until_it_is_corrected_or_too_late():
     async with running_organization() as shop:
         draw = await open_draw(shop.platform, beacon=False)
         host = InvitingOrganizer(shop.platform, draw.event)
-        send, host.mailbox.send = host.mailbox.send, refuse
+        original_send, host.mailbox.send = host.mailbox.send, refuse
         await host.notification.start()
         try:
             ada, _ = [(await draw.request(name))["registration"]["id"] for name in ("Aad", "Bo")]
             await asyncio.sleep(60)
             await advance_to_task_review()
-            host.mailbox.send = send
+            host.mailbox.send = original_send
             assert [task["count"] for task in await tasks_of_kind(shop, "returned_mails")] == [2]
             assert ada in await shop.owner.open(f"/console/events/{draw.event}/people?mail=returned")
             await shop.owner.open(f"/console/events/{draw.event}/people/{ada}?open=address")

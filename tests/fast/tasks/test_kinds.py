@@ -1,4 +1,10 @@
-"""Every kind of organizer task (a to-do item in the console) is listed, notified once, and resolved."""
+"""Tests that every kind of organizer task (a to-do item in the console) is listed, notified once and
+resolved.
+
+For each kind, `causes` has an async generator of the same name. Its first step creates the situation that
+needs attention, and its second step resolves it. A periodic review finds the tasks and sends a chat webhook
+and a mail. `shop` is a test organization that runs in simulated time.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +26,9 @@ from tests.support.tasks.organization import (
 from veltrix.tasks.kinds import TaskKind
 
 NEVER_NOTIFIED = {"practice", "test_account"}
+"""Tasks about test payments, which are listed but cause neither a webhook nor a mail."""
 NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
+"""Tasks about mail delivery itself, which cause a webhook but no mail."""
 
 
 @pytest.mark.parametrize("kind", [kind.value for kind in TaskKind])

@@ -1,4 +1,9 @@
-"""Organizer tasks (to-do items in the console) about money: their reminders, links and order."""
+"""Tests for organizer tasks (to-do items in the console) about money: their reminders, links and order.
+
+`shop` is a test organization in simulated time, and `shop.double` is its fake Stripe account.
+`anext(causes.<kind>(shop))` creates the situation behind a task. `advance_to_task_review(minutes)` skips
+ahead and waits for the periodic check that mails new tasks, and reminders two days before a deadline.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,10 @@ async def _dispute(shop, name):
 
 @in_simulated_time
 async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
-    """Stripe allows ten days. The first mail names the day, and a missed deadline hides no later one."""
+    """Stripe allows ten days, so the responses are due on the 14th and the 19th.
+
+    Each dispute causes a mail and a reminder. A subject names the earliest deadline that has not passed.
+    """
     async with running_organization() as shop:
         await _dispute(shop, "Ada")
         await advance_to_task_review(5 * DAY_MINUTES)
@@ -55,22 +63,29 @@ async def test_a_decided_dispute_needs_no_response(ending, deadlines):
 @pytest.mark.parametrize("row", ["{reference};30,00", "Ticket Ada Berg;25,00"])
 @in_simulated_time
 async def test_unmatched_transfer_gets_a_reminder_before_the_event(row):
-    """Otherwise somebody who has paid comes to the door without a ticket."""
+    """The event is in 20 days, so the reminder comes after 18.
+
+    Without the reminder, somebody who has paid could come to the door without a ticket.
+    """
     async with running_organization() as shop:
         payments = EventPaymentsClient(
             shop.platform, await shop.platform.open_event(**TERMS, **causes.starting_in(shop, days=20))
         )
         await payments.send(row.format(**(await payments.registered("Ada Berg"))["payment"]))
-        for minutes, count in ((6, 1), (17 * DAY_MINUTES, 1), (DAY_MINUTES, 2), (DAY_MINUTES, 2)):
+        for minutes, mail_count in ((6, 1), (17 * DAY_MINUTES, 1), (DAY_MINUTES, 2), (DAY_MINUTES, 2)):
             await advance_to_task_review(minutes)
-            assert sum("/payments" in text for _, text in await mails(shop)) == count
+            assert sum("/payments" in text for _, text in await mails(shop)) == mail_count
 
 
 @in_simulated_time
-async def test_a_statement_is_requested_before_reservations_expire():
-    """Orders on three successive days each have ten days to pay. An import covers two, a dry run none."""
+async def test_bank_statement_is_requested_before_reservations_expire():
+    """Orders on three successive days each have ten days to pay.
+
+    A statement is requested a day before an expiry. An import counts for two days, so three orders cause two
+    requests. A dry run does not count as an import.
+    """
     async with running_organization() as shop:
-        payments, treasurer = (
+        payments, importer = (
             EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS)),
             StatementImporter(shop.platform),
         )
@@ -78,20 +93,23 @@ async def test_a_statement_is_requested_before_reservations_expire():
         for name in ("Ada", "Bo", "Cleo"):
             await payments.registered(name)
             await advance_to_task_review(DAY_MINUTES)
-        days, file = [], statement("2031-03-05,1.00,Bank,,Interest")
+        days_with_task, file = [], statement("2031-03-05,1.00,Bank,,Interest")
         for day in range(4, 15):
-            await treasurer.send(file, "?dry_run=true")
+            await importer.send(file, "?dry_run=true")
             await advance_to_task_review(DAY_MINUTES)
             if await tasks_of_kind(shop, "transfers_due"):
-                days.append(day)
-                await treasurer.send(file)
-        assert days == [9, 11]
+                days_with_task.append(day)
+                await importer.send(file)
+        assert days_with_task == [9, 11]
         assert sum("Import your bank file" in text for _, text in await mails(shop)) == 2
 
 
 @in_simulated_time
 async def test_a_refused_checkout_is_a_task_although_closing_it_is_delayed(monkeypatch):
-    """The first wait for the decision ends too early."""
+    """The first `record_closed` call reports failure, as if its wait had timed out.
+
+    The task "not_opened" means that the provider refused to open a checkout.
+    """
     close, results = Purchases.record_closed, [False]
 
     async def delayed(self, record):
@@ -117,7 +135,7 @@ async def test_waiting_refunds_lead_to_a_page_that_shows_them(kind):
 
 
 @in_simulated_time
-async def test_one_kind_in_many_events_hides_no_other_kind():
+async def test_task_list_shows_each_kind_once_before_repeating_a_kind():
     """The console's home page and push messages show only the top of the list."""
     async with running_organization() as shop:
         await anext(causes.refunds(shop))
@@ -147,7 +165,7 @@ async def test_a_failed_refund_is_one_task_and_one_mail():
 
 
 @in_simulated_time
-async def test_a_working_key_ends_the_task_about_a_refused_payment():
+async def test_saving_a_valid_stripe_key_resolves_the_refused_checkout_task():
     """The organizer need not wait for the next buyer."""
     async with running_organization() as shop:
         await anext(causes.not_opened(shop))

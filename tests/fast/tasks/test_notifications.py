@@ -1,6 +1,8 @@
-"""Mails and webhooks that notify team members of open tasks and daily sales.
+"""Tests for the mails and webhooks that notify team members of open tasks and daily sales.
 
-Tasks are found by a periodic review, which `advance_to_task_review` triggers by advancing the simulated time.
+A task is a to-do item, such as answering an application (a registration that needs approval). Tasks are found
+by a periodic review, which `advance_to_task_review(minutes)` triggers by advancing the simulated time. `shop`
+is a test organization with an owner, a chat webhook, and an event with 20 seats at €25.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ async def subjects(shop, role=Role.OWNER):
 
 @in_simulated_time
 async def test_first_application_is_mailed_immediately_and_later_ones_in_a_batch(monkeypatch):
-    """The lowered limit makes the event use the shared index."""
+    """Lowering `SHARED_INDEX_MIN_ROWS` makes this small event use the registration index of large events."""
     monkeypatch.setattr(limits, "SHARED_INDEX_MIN_ROWS", 10)
     async with running_organization(needs_approval=True) as shop:
         await register(shop, shop.event)
@@ -64,12 +66,12 @@ async def test_new_application_is_mailed_even_if_the_count_is_unchanged():
 
 @in_simulated_time
 async def test_task_gets_one_reminder_before_its_deadline():
-    """An application must be answered before the event begins."""
+    """The deadline is the event's start in ten days, and the reminder comes two days earlier."""
     async with running_organization() as shop:
         await register(
             shop, await shop.platform.open_event(needs_approval=True, **starting_in(shop, days=10))
         )
-        for minutes, count in (
+        for minutes, mail_count in (
             (1, 1),
             (7 * DAY_MINUTES, 1),
             (DAY_MINUTES + 60, 2),
@@ -77,7 +79,7 @@ async def test_task_gets_one_reminder_before_its_deadline():
             (2 * DAY_MINUTES, 2),
         ):
             await advance_to_task_review(minutes)
-            assert await subjects(shop) == ["1 application to answer"] * count
+            assert await subjects(shop) == ["1 application to answer"] * mail_count
 
 
 @pytest.mark.parametrize("after", [False, True])
@@ -94,7 +96,9 @@ async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(after):
 @pytest.mark.parametrize("has_snapshot", [False, True])
 @in_simulated_time
 async def test_task_that_arose_before_the_process_started_is_found(has_snapshot):
-    """The rules are pinned to version 11, and the owner's profile predates the upgrade."""
+    """This simulates an unfinished upgrade: the business rules are still at version 11, which has no chat
+    webhooks, and the owner's profile has no notification preferences yet.
+    """
     async with restorable_shop(rules_version=11, needs_approval=True) as shop:
         if has_snapshot:
             assert await tasks_of_kind(shop, "applications") == []
@@ -138,7 +142,7 @@ async def test_sales_are_summarized_once_a_day():
 
 @in_simulated_time
 async def test_a_summary_leaves_out_test_orders():
-    """Deleting the test orders must not reduce the first real sales figure."""
+    """Otherwise deleting the test orders would reduce the first real sales figure."""
     async with running_organization() as shop:
         await advance_to_task_review()
         await shop.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -155,7 +159,7 @@ async def test_a_summary_leaves_out_test_orders():
 
 @pytest.mark.parametrize("limit", [{"per_minute": 10}, {"per_day": 13}], ids=["briefly", "only bulk mail"])
 @in_simulated_time
-async def test_an_ordinary_wait_for_the_sending_limit_is_no_task(limit):
+async def test_ordinary_wait_for_the_mail_sending_limit_creates_no_task(limit):
     """Otherwise every large message would alarm the owner."""
     async with running_organization() as shop:
         await exhaust_sending_limit(shop, **limit)

@@ -1,4 +1,7 @@
-"""Reminders for organizer tasks that stay open."""
+"""Tests the reminder schedule for organizer tasks (to-do items in the console) that stay open.
+
+`NotificationState.take_tasks` returns the tasks that are due for a notification at the given time.
+"""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,6 @@
-"""The search across all events."""
+"""Tests for an organizer's search for orders and invitations across all events, in the console and the
+API.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +14,7 @@ from veltrix.domain import limits
 
 
 async def test_console_search_finds_own_orders_by_name_or_payment_reference():
+    """`TERMS` enables bank transfers, so Ada's order has a payment reference."""
     async with running_console() as (platform, _, sign_in):
         event, owner = await platform.open_event(**TERMS), await sign_in()
         ada = await order_by_transfer(platform, event, "Ada")
@@ -19,13 +22,14 @@ async def test_console_search_finds_own_orders_by_name_or_payment_reference():
         for text in ("ada", ada["payment"]["reference"]):
             page = await owner.open(f"/console?q={text}")
             assert f"/console/events/{event}/people/{ada['id']}" in page and "bo@" not in page
-        other = platform.client(await platform.new_key("read", organizer="other"))
-        assert (await other.get("/v1/search?q=ada")).json()["events"] == []
-        assert (await other.get(f"/v1/tasks?event={event}")).status_code == 404
-        assert (await other.get(f"/v1/search?q={'a' * 201}")).is_client_error
+        other_organizer = platform.client(await platform.new_key("read", organizer="other"))
+        assert (await other_organizer.get("/v1/search?q=ada")).json()["events"] == []
+        assert (await other_organizer.get(f"/v1/tasks?event={event}")).status_code == 404
+        assert (await other_organizer.get(f"/v1/search?q={'a' * 201}")).is_client_error
 
 
 async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
+    """The negative time budget makes every request time out as early as possible."""
     monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
     async with running_console() as (platform, _, sign_in):
         events, matched_events, query = [await platform.open_event() for _ in range(3)], [], {"q": "ada"}

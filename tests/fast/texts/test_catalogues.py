@@ -1,4 +1,10 @@
-"""The gettext catalogues work with translators' tools, and a faulty translation cannot break a page."""
+"""Tests that the gettext catalogues work with translators' tools, and that a faulty translation breaks no
+page.
+
+Most tests build a catalogue of two texts in a temporary folder, where `SOURCE` names the English template.
+`translate` writes a language's .po file, `faults` yields the catalogue checker's complaints, and `update`
+applies text changes to all files.
+"""
 
 import shutil
 from gettext import c2py
@@ -58,8 +64,8 @@ def write_polish_catalogue(folder, translations=POLISH):
 
 def test_polish_plurals_work_from_the_catalogue_alone(folder, load):
     write_polish_catalogue(folder)
-    written = [load("pl")["tickets"].format(count=count) for count in (1, 2, 5, 12, 22, "1 002")]
-    assert written == ["Bilet", "2 bilety", "5 biletów", "12 biletów", "22 bilety", "1 002 bilety"]
+    formatted = [load("pl")["tickets"].format(count=count) for count in (1, 2, 5, 12, 22, "1 002")]
+    assert formatted == ["Bilet", "2 bilety", "5 biletów", "12 biletów", "22 bilety", "1 002 bilety"]
     assert list(faults(folder)) == []
 
 
@@ -163,7 +169,7 @@ def test_a_changed_english_text_needs_a_new_translation(folder, load):
     [([], ["{count}", "{day}"]), (["{day} is a date."], ["{count}"]), (["{day}: date", "{count}: 2"], [])],
 )
 def test_a_placeholder_that_no_comment_explains_is_reported(folder, comment, unexplained):
-    """Also one that only the plural has."""
+    """`{count}` occurs only in the plural form, and must be explained too."""
     update(folder, {"pages/left": {"en": ["One left on {day}", "{count} left on {day}"], "comment": comment}})
     assert [fault.split(": ")[1] for fault in faults(folder)] == [
         f"pages/left does not explain {placeholder}" for placeholder in unexplained

@@ -1,4 +1,10 @@
-"""Every kind of mail has one template, which renders in all languages with wording from the catalogues."""
+"""Tests that every kind of mail has one Jinja template, which renders in all languages from the text
+catalogues.
+
+There are two groups of mails. Notices (the kinds in `TEMPLATED`) are rendered by the notification service
+from an event and a registration. Direct mails each have a dataclass, and are rendered by `render_mail`. In
+the HTML part, `<a class="fill"` is a button.
+"""
 
 import re
 from dataclasses import replace
@@ -156,6 +162,7 @@ EXAMPLES = [
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED], change=ChangeText(TITLE, DAY, TITLE)),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(paid_elsewhere=True)], False),
 ]
+"""Enough variants of each direct mail to render every text in its template."""
 DIRECT = {example.kind.template for example in EXAMPLES}
 TEMPLATES = sorted(path.name.removesuffix(".j2") for path in (FOLDER / "mails").iterdir())
 
@@ -181,6 +188,7 @@ def forms(language, key):
 
 
 def is_shown(form, plain, html):
+    """Return whether the text around the placeholders of `form` appears in both parts of a mail."""
     return all(piece in plain and escape(piece) in html for piece in re.split(r"{\w+}", form))
 
 
@@ -231,8 +239,8 @@ def test_right_to_left_mail_mirrors_the_layout_and_isolates_the_title(monkeypatc
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_mails_of_notices_are_rendered_in_every_language(kind, language):
     """Each mail has a subject, the same heading in text and HTML, and at most one button."""
-    offering = event(holds=HOLDS, languages=(language,))
-    mail = render_notice(notice_data(kind, Person("Ada", "ada@example.org", language), of=offering))
+    sample_event = event(holds=HOLDS, languages=(language,))
+    mail = render_notice(notice_data(kind, Person("Ada", "ada@example.org", language), of=sample_event))
     assert mail.message["subject"]
     assert mail.message["content-language"] == language
     assert " ".join(mail.visible_text.split()).startswith(mail.text.splitlines()[0])

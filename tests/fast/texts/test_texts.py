@@ -1,4 +1,4 @@
-"""The wording of the English texts."""
+"""Tests that the English texts in the translation catalogues use consistent terms."""
 
 import re
 
@@ -8,6 +8,7 @@ from veltrix.texts.catalogues import entries
 
 
 def english(parts):
+    """Return the English texts in these sections of the catalogues, by key."""
     return {
         entry.key: " ".join(entry.source)
         for name in CATALOGUES

@@ -1,4 +1,8 @@
-"""Google Wallet pass contents, and validation of the Apple and Google Wallet settings."""
+"""Tests for Google Wallet pass contents, and for validation of the Apple and Google Wallet settings.
+
+Among the generated files, `own.pem` is the signing certificate without its chain, `key.pem` is its private
+key, and `authority.pem` is the issuer's certificate.
+"""
 
 from __future__ import annotations
 
@@ -41,6 +45,7 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
 
 
 def test_an_updated_google_pass_of_a_course_shows_one_day(files):
+    """`times` holds the course's start, the end of its last day, and the end of its first day."""
     times = "2031-10-04T19:00:00+02:00", "2031-12-04T22:00:00+01:00", "2031-10-04T22:00:00+02:00"
     content = WalletPassContent("reg", 1, 0, "evt", "Clay", "", "", *times[:2], *[""] * 5, "en", times[2])
     ticket_class = settings_with_wallets(files).google_passes.objects(content)["eventTicketClass"]

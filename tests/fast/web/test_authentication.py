@@ -1,4 +1,8 @@
-"""API key authentication, and rate limiting by client address."""
+"""Tests for API key authentication, and for rate limiting by client address.
+
+An API token has the form `vk_<32-character id>_<secret>`. `RateLimiter.take` returns 0 if a request is
+allowed, and otherwise the seconds to wait. Repeated calls with the same `once` value count as one request.
+"""
 
 from __future__ import annotations
 
@@ -42,13 +46,13 @@ def create_key(*scopes: Scope):
 
 
 def test_a_key_is_stored_as_a_hash():
-    stored, text = create_key(Scope.READ)
-    identity, secret = text.removeprefix("vk_").split("_", 1)
+    stored, token = create_key(Scope.READ)
+    identity, secret = token.removeprefix("vk_").split("_", 1)
     assert stored.id == f"key_{identity}"
     assert secret not in repr(stored)
-    assert len(secret) >= 43
+    assert len(secret) >= 43  # 256 bits in base64
     assert (stored.organizer, stored.scopes, stored.label) == ("acme", {Scope.READ}, "laptop")
-    assert create_key(Scope.READ)[1] != text
+    assert create_key(Scope.READ)[1] != token
 
 
 @pytest.mark.parametrize(
@@ -75,15 +79,22 @@ def test_write_scope_includes_read_and_check_in_is_separate(granted, required, i
 
 async def test_only_the_correct_bearer_token_authenticates():
     access = MemoryAccess()
-    stored, text = create_key(Scope.READ)
+    stored, token = create_key(Scope.READ)
     await access.add(stored)
     authenticator = Authenticator(access, ManualClock())
     assert await authenticator.identify(request_with(None)) is None
-    assert await authenticator.identify(request_with(f"Bearer {text}".encode())) == stored
-    assert await authenticator.identify(request_with(f"bearer  {text} ".encode())) == stored
-    wrong = text[:-1] + ("A" if text[-1] != "A" else "B")
-    other = "vk_" + "0" * 32 + text[35:]
-    for value in (f"Bearer {wrong}", f"Bearer {other}", f"Basic {text}", "Bearer", "Bearer vk_", text):
+    assert await authenticator.identify(request_with(f"Bearer {token}".encode())) == stored
+    assert await authenticator.identify(request_with(f"bearer  {token} ".encode())) == stored
+    wrong_secret = token[:-1] + ("A" if token[-1] != "A" else "B")
+    unknown_id = "vk_" + "0" * 32 + token[35:]
+    for value in (
+        f"Bearer {wrong_secret}",
+        f"Bearer {unknown_id}",
+        f"Basic {token}",
+        "Bearer",
+        "Bearer vk_",
+        token,
+    ):
         with pytest.raises(Problem, match="unauthorized") as caught:
             await authenticator.identify(request_with(value.encode()))
         assert dict(caught.value.headers)[b"www-authenticate"].startswith(b"Bearer")
@@ -97,10 +108,10 @@ async def test_arbitrary_authorization_bytes_are_unauthorized(value):
 
 async def test_revoked_key_stops_working_within_two_seconds():
     access, clock = MemoryAccess(), ManualClock()
-    stored, text = create_key(Scope.READ)
+    stored, token = create_key(Scope.READ)
     await access.add(stored)
     authenticator = Authenticator(access, clock)
-    request = request_with(f"Bearer {text}".encode())
+    request = request_with(f"Bearer {token}".encode())
     assert await authenticator.identify(request)
     await access.revoke(stored.id)
     assert await authenticator.identify(request)
@@ -208,18 +219,20 @@ async def test_code_guess_limit_spares_single_use_codes_and_other_events():
         codes = [{"code": "summer", "categories": ["std"]}]
         batch = {"key": "press", "count": 1, "categories": ["vip"]}
         event = await platform.open_event(access_codes=codes, code_batches=[batch])
-        other = await platform.open_event(access_codes=codes)
+        other_event = await platform.open_event(access_codes=codes)
         listed = (await platform.organizer.get(f"/v1/events/{event}/code-batches/press")).json()
-        single = listed["codes"][0]["code"]
+        single_use_code = listed["codes"][0]["code"]
 
         async def try_code(code: str, event_id: str = event) -> int:
             return (
                 await platform.public.post(f"/v1/events/{event_id}/codes", json={"code": code})
             ).status_code
 
-        assert {await try_code("summmer") for _ in range(limits.CODE_GUESSES_MAX + 5)} == {403}, "one mistake"
+        assert {await try_code("summmer") for _ in range(limits.CODE_GUESSES_MAX + 5)} == {403}, (
+            "a repeated typo counts as one guess"
+        )
         assert await try_code("summer") == 200
         for number in range(limits.CODE_GUESSES_MAX - 1):
             await try_code(f"guess {number}")
-        assert [await try_code(guess) for guess in ("winter", "summer", single)] == [429, 429, 200]
-        assert await try_code("summer", other) == 200
+        assert [await try_code(guess) for guess in ("winter", "summer", single_use_code)] == [429, 429, 200]
+        assert await try_code("summer", other_event) == 200

@@ -1,4 +1,7 @@
-"""The wording of validation errors (faults) in HTML forms."""
+"""Tests the wording of validation errors ("faults") in HTML forms.
+
+The API and the forms share fault codes, but a form must show a complete sentence without API field names.
+"""
 
 import re
 
@@ -14,21 +17,22 @@ NAMES = set(re.findall(r"\{(\w+)", str(texts("en", "faults"))))
 
 
 def form_error(code, language="en", field="/x", **params):
+    """Return the form's message for a fault code. Placeholders default to the value 5."""
     params = dict.fromkeys(NAMES, 5) | {"local_time": "2031-03-30T02:30"} | params
     return faults_of(invalid_body(FieldFault(field, code, params)), language)[field].replace("\xa0", " ")
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_every_error_is_a_sentence_without_names_of_the_api(language):
+def test_every_error_is_a_sentence_without_api_field_names(language):
     """An error begins with a capital or a quoted value, and ends with one full stop."""
-    wrong = {}
+    badly_worded = {}
     for code in texts(language, "faults").keys() - NOT_IN_FORMS:
         text = form_error(code, language)
         is_english = text == form_error(code)  # organizers' errors exist only in the console's languages
-        stop = texts("en" if is_english else language, "form_errors")["full_stop"]
-        if text[0].islower() or not re.search(f"[^{stop}][{stop}]$", text) or API_NAME.search(text):
-            wrong[code] = text
-    assert not wrong
+        full_stop = texts("en" if is_english else language, "form_errors")["full_stop"]
+        if text[0].islower() or not re.search(f"[^{full_stop}][{full_stop}]$", text) or API_NAME.search(text):
+            badly_worded[code] = text
+    assert not badly_worded
 
 
 @pytest.mark.parametrize(
@@ -53,7 +57,7 @@ def test_fault_is_worded_as_a_complete_sentence(code, language, sentence):
 
 
 def test_limits_of_amounts_are_not_given_in_cents():
-    """The API counts minor units."""
+    """The limit is in cents, which would mislead a person who types euros, so the message omits it."""
     assert (
         form_error("too_large", field="/amount_minor", most=100_000)
         == "This amount is too small or too large."

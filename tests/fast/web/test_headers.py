@@ -1,4 +1,7 @@
-"""Parsing request headers, including malformed ones."""
+"""Unit tests for parsing the Idempotency-Key, Prefer, Accept-Language, If-Match and forwarding headers.
+
+A parser either ignores a malformed value or raises `HeaderFault`.
+"""
 
 from __future__ import annotations
 
@@ -98,7 +101,7 @@ def test_prefer_header_is_parsed_and_invalid_values_are_ignored(value, expected)
     ],
 )
 def test_the_best_language_is_chosen(value, expected):
-    """Accept-Language chooses among the catalogue's languages, English where nothing fits."""
+    """Only the console's languages are candidates, which excludes Italian. The fallback is English."""
     assert headers.best_language(value) == expected
 
 

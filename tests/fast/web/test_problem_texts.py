@@ -1,5 +1,7 @@
-"""The text catalogue is complete for problems (API errors) and faults (field errors), and has no unused
-texts.
+"""Tests that the text catalogue covers every error code and has no unused texts.
+
+A problem is an API error response, and `STATUS` maps its code to an HTTP status. A refusal is a problem
+caused by the business rules. A fault is a validation error of one field, and comes with a remedy.
 """
 
 from __future__ import annotations
@@ -39,10 +41,10 @@ def test_every_problem_has_a_title_and_a_detail_sentence(language):
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 def test_every_fault_has_a_remedy(language):
-    """Each fault says what is wrong and what to do about it, in words of that language."""
+    """Each fault says what is wrong and how to fix it, and a translation differs from the English text."""
     for code in texts(language, "faults"):
-        for words in fault_text(code, language):
-            assert (words["other"] if isinstance(words, dict) else words).strip()
+        for text in fault_text(code, language):
+            assert (text["other"] if isinstance(text, dict) else text).strip()
         assert language == CONSOLE_LANGUAGES[0] or fault_text(code, language) != fault_text(
             code, CONSOLE_LANGUAGES[0]
         )
@@ -71,11 +73,12 @@ def test_no_page_text_key_collides_with_a_dict_attribute():
 
 
 def test_every_page_text_is_used():
+    """Keys with one of `dynamic_prefixes` are built at run time, so a text search cannot find them."""
     sources = [
         *PACKAGE.glob("site/*/templates/*.html"),
         *PACKAGE.rglob("*.py"),
     ]
-    used = "".join(path.read_text(encoding="utf-8") for path in sources)
+    source_text = "".join(path.read_text(encoding="utf-8") for path in sources)
     dynamic_prefixes = [
         "status_",
         "lead_",
@@ -96,7 +99,9 @@ def test_every_page_text_is_used():
         "several_whole_",
     ]
     unused = [
-        key for key in texts("en", "pages") if key not in used and not key.startswith(tuple(dynamic_prefixes))
+        key
+        for key in texts("en", "pages")
+        if key not in source_text and not key.startswith(tuple(dynamic_prefixes))
     ]
     assert unused == []
 

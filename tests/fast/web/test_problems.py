@@ -1,6 +1,11 @@
-"""Every API problem (error response) can be triggered, and has the required fields.
+"""Tests that every API problem (error response) can be triggered, and has the required fields.
 
-For each problem code, the function of the same name provokes the problem and returns the response.
+For each problem code, the function of the same name provokes the problem on an in-memory platform and returns
+the response. `TRIGGERS`, near the end, collects these functions for one parametrized test.
+
+A refusal is a problem that the business rules decide. Problem codes use the API's terms: a "seat" is a
+ticket, a "category" a ticket type, a "spot" a reserved seat, a "card" a pass, and "practice" test mode. The
+default event has three seats and allows ten tickets per order.
 """
 
 from __future__ import annotations
@@ -84,13 +89,13 @@ WITHOUT_TRIGGER = {
 
 
 async def link_of(platform: Platform, event: str, name: str = "Ada", seats: int = 1) -> str:
-    """Return a new registration's link."""
+    """Register a person, and return the secret token of the order's link."""
     link: str = (await platform.register(event, person(name, seats))).json()["link"]
     return link
 
 
 async def ticket_of(platform: Platform, event: str, name: str = "Ada") -> str:
-    """Return a new registration's ticket."""
+    """Register a person, and return the code of the first ticket."""
     ticket: str = (await platform.register(event, person(name))).json()["registration"]["seats"][0]["ticket"]
     return ticket
 
@@ -264,6 +269,7 @@ async def refund_in_progress(platform):
 
 
 async def organizer_must_change(platform):
+    """`returning=False` forbids buyers to cancel their own tickets."""
     event = await platform.open_event(returning=False)
     return await post(platform.public, f"/v1/registrations/{await link_of(platform, event)}/cancel")
 
@@ -523,6 +529,7 @@ async def no_uploads(platform):
 
 
 async def uploads_full(platform):
+    """`LOW_LIMITS` leaves no storage for uploads."""
     return await platform.public.post(
         f"/v1/events/{await platform.open_event(**CAMP)}/answer-files", content=PDF
     )
@@ -658,6 +665,7 @@ async def internal(platform):
 
 
 async def event_busy(platform):
+    """Five unprocessed commands fill one event's share of the backlog that `LOW_LIMITS` allows."""
     event = await platform.open_event()
     await platform.stop_processing()
     for _ in range(5):
@@ -679,6 +687,7 @@ async def outcome_unknown(platform):
 
 
 async def overloaded(platform):
+    """With `LOW_LIMITS`, eight unprocessed commands block registrations for all events."""
     events = [await platform.open_event() for _ in range(3)]
     await platform.stop_processing()
     for number in range(8):
@@ -887,6 +896,7 @@ async def real_payment(platform):
 
 
 async def payment_provider_unavailable(platform):
+    """The test makes the simulated provider reject its first request as busy."""
     account = {"provider": "stripe", "secret": "rk_live_1"}
     return await platform.organizer.put("/v1/payment-account", json=account)
 

@@ -1,4 +1,6 @@
-"""Serving under a URL path prefix, whether or not the proxy strips the prefix."""
+"""Tests for serving under a URL path prefix (`/tickets`), whether or not the reverse proxy strips the
+prefix.
+"""
 
 import re
 
@@ -18,13 +20,13 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
         event = await platform.open_event()
 
         async def via_proxy(method, url, **kwargs):
-            assert url.startswith("/tickets/"), f"{url} leads out of the path"
+            assert url.startswith("/tickets/"), f"{url} lacks the prefix"
             return await platform.public.request(
                 method, forwarded_prefix + url.removeprefix("/tickets"), **kwargs
             )
 
         page = await via_proxy("GET", f"/tickets/e/{event}?step=details")
-        assert 'data-root="/tickets/"' in page.text, "for the script"
+        assert 'data-root="/tickets/"' in page.text, "the page's JavaScript needs the prefix"
         urls = _URLS.findall(page.text)
         assert len(urls) > 5
         for name, url in urls:
@@ -46,6 +48,7 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
 
 
 async def test_202_response_has_the_prefix_in_header_and_body():
+    """With processing stopped, the request stays queued, and the response gives a URL to poll."""
     async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
         event = await platform.open_event()
         await platform.stop_processing()

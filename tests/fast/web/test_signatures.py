@@ -1,4 +1,8 @@
-"""A handler's signature determines its injected arguments, its response and its OpenAPI description."""
+"""Tests that a handler's signature determines its injected arguments, its response and its OpenAPI
+description.
+
+`OperationBinder` is tested with a toy library API, in which every handler is the operation "shelve".
+"""
 
 from __future__ import annotations
 
@@ -33,6 +37,8 @@ def operation(**fields):
 
 
 class Library:
+    """Sample handlers. The first three are valid, and each of the others has a faulty signature."""
+
     @operation(example={"name": "Emma"}, returns="The book")
     async def add(self, shelf_id: str, body: Book, _shelf: Shelf) -> Created[Book]:
         return created_response(body, f"/{shelf_id}")
@@ -115,7 +121,7 @@ async def test_results_become_responses():
     ],
 )
 async def test_the_first_invalid_argument_is_reported(method, body, query, shelf, code):
-    """A query that the method does not take is checked before all arguments."""
+    """Arguments are validated in signature order. An unexpected query is rejected before any argument."""
     with pytest.raises(Problem, match=code):
         await call(getattr(Library(), method), body, query, shelf)
 

@@ -1,4 +1,8 @@
-"""Repairing page URLs that have tracking parameters, wrong case or pasted punctuation."""
+"""Tests for repairing page URLs that have tracking parameters, wrong case or pasted punctuation.
+
+The pages are `/e/…` (an event), `/r/…` (an order), `/d/…` (the result of a queued request) and `/u/…`
+(unsubscribing from mails). API URLs under `/v1` are not repaired.
+"""
 
 from __future__ import annotations
 
@@ -30,15 +34,15 @@ async def test_pages_ignore_unknown_query_parameters_but_the_api_rejects_them(qu
     async with running_platform() as platform:
         event = await platform.open_event(slug="autumn")
         link = (await platform.register(event)).json()["link"]
-        choice = platform.signer.choice("acme", "0" * 32, "reminder")
+        unsubscribe_token = platform.signer.choice("acme", "0" * 32, "reminder")
         pages = ["/", "/docs", f"/e/{event}", "/e/acme/autumn", f"/r/{link}", f"/r/{link}/change"]
-        for path in [*pages, f"/r/{link}/mail", f"/u/acme/reminder/{choice}"]:
+        for path in [*pages, f"/r/{link}/mail", f"/u/acme/reminder/{unsubscribe_token}"]:
             for variant, language in ((query, "en"), (f"lang=de&{query}", "de")):
                 response = await platform.public.get(f"{path}?{variant}", headers=HTML)
                 assert response.status_code == 200, (path, variant)
                 assert response.headers["content-language"] == language
-        strict = await platform.organizer.get(f"/v1/events?{query}")
-        assert strict.status_code == 400
+        api_response = await platform.organizer.get(f"/v1/events?{query}")
+        assert api_response.status_code == 400
 
 
 @pytest.mark.parametrize(
@@ -80,11 +84,15 @@ async def test_mangled_links_open_their_pages():
     async with running_platform() as platform:
         event = await platform.open_event()
         created = await platform.register(event)
-        choice = platform.signer.choice("acme", "0" * 32, "reminder")
+        unsubscribe_token = platform.signer.choice("acme", "0" * 32, "reminder")
         await platform.stop_processing()
         waiting = await platform.register(event, prefer="respond-async")
         receipt = waiting.headers["location"].rpartition("/")[2]
-        for path in (f"/r/{created.json()['link']}", f"/d/{receipt}", f"/u/acme/reminder/{choice}"):
+        for path in (
+            f"/r/{created.json()['link']}",
+            f"/d/{receipt}",
+            f"/u/acme/reminder/{unsubscribe_token}",
+        ):
             for variant in (path, path.upper(), f"{path}/", f"{path}.", f"{path}%3E"):
                 response = await platform.public.get(f"{variant}?lang=DE-at", headers=HTML)
                 assert response.status_code == 200, variant
@@ -94,9 +102,9 @@ async def test_mangled_links_open_their_pages():
 async def test_a_form_may_be_sent_to_a_mangled_address():
     """A mail client's unsubscribe button posts to the link unchanged, and follows no redirect."""
     async with running_platform() as platform:
-        choice = platform.signer.choice("acme", "0" * 32, "reminder")
+        unsubscribe_token = platform.signer.choice("acme", "0" * 32, "reminder")
         response = await platform.public.post(
-            f"/u/acme/reminder/{choice}/", data={"List-Unsubscribe": "One-Click"}
+            f"/u/acme/reminder/{unsubscribe_token}/", data={"List-Unsubscribe": "One-Click"}
         )
         assert response.status_code == 200
         assert ">Off<" in response.text
@@ -106,6 +114,7 @@ async def test_a_form_may_be_sent_to_a_mangled_address():
     "query", ["seats=x", "seats=-1", "seats=999999999", "seats=", "lang=xx", "lang=", "done=x", "seats=2."]
 )
 async def test_invalid_query_values_fall_back_to_defaults(query):
+    """`n.std` is the quantity field of the ticket type "std". It defaults to 1, and "2." is read as 2."""
     async with running_platform() as platform:
         event = await platform.open_event(categories=[{"key": "std", "price": {"amount_minor": 2500}}])
         page = await platform.public.get(f"/e/{event}?{query}", headers=HTML)

@@ -1,4 +1,8 @@
-"""Helpers for testing `GET /v1/changes`: a paging client, and concurrent writers of changes."""
+"""Helpers for testing `GET /v1/changes`: a paging client, and concurrent writers of changes.
+
+The endpoint merges two sources: facts (the numbered changes in each partition of the ledger), and changes
+that are stored outside the ledger, such as payment disputes.
+"""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -12,14 +16,14 @@ ROOMY = {"pools": [{"key": "main", "capacity": 5_000}]}
 
 @dataclass
 class ChangeReader:
-    """A client that stores its cursor. `changes` are all that it has received."""
+    """A client that stores its cursor, and collects all received items in `changes`."""
 
     limit: int = 3
     cursor: str = ""
     changes: list[dict] = field(default_factory=list)
 
     async def read_page(self, client, **query):
-        """Returns whether more changes follow."""
+        """Read the next page, and return whether more changes follow."""
         response = await client.get(
             "/v1/changes", params={"cursor": self.cursor, "limit": self.limit, **query}
         )

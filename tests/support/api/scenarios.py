@@ -1,4 +1,10 @@
-"""Scenarios in which every operation of the API succeeds once. Each takes a `Walk` (`walking.py`)."""
+"""Scenarios in which every operation of the API succeeds once. Each takes a `Walk` (`walking.py`).
+
+`walk(name, body, other)` calls a mutating operation by its OpenAPI id, and `walk.read` calls read-only ones.
+`body` defaults to the documented example, and `other` is a second valid body for tests that need one.
+`public=True` omits the API key. Other keywords are path parameters, such as `ref` for a registration, which
+`walk` remembers for later calls.
+"""
 
 import asyncio
 import json

@@ -30,9 +30,12 @@ class Server:
     links: list[str]
     registrations: list[str]
     tokens: list[str]
+    """The tokens for polling the results of two asynchronous registrations."""
     endpoint: str
     signing: str
+    """The id of the webhook endpoint's signing secret."""
     notice: str
+    """The id of a queued webhook delivery."""
 
 
 async def _add_sample_data(platform: Platform, url: str) -> Server:
@@ -121,7 +124,7 @@ class _ServerThread(threading.Thread):
         await platform.stop_processing()
 
     def stop(self) -> None:
-        """Stop serving, and wait for the end."""
+        """Stop the server, and wait for the thread to exit."""
         if self._uvicorn is not None:
             self._uvicorn.should_exit = True
         self.join(START_TIMEOUT_S)

@@ -26,7 +26,7 @@ from veltrix.ports.registration import ConsolePorts
 from veltrix.web.operations import Operation
 
 EXAMPLE = object()
-"""In place of a body: the example in the operation's description."""
+"""A sentinel body that stands for the example in the operation's OpenAPI description."""
 _UNLIMITED = fast_settings(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
 
 
@@ -39,7 +39,7 @@ def api_operations(platform: Platform) -> dict[str, Operation]:
 
 @dataclass
 class Step:
-    """A request that succeeds."""
+    """One request of a scenario, which is expected to succeed."""
 
     operation: Operation
     client: httpx.AsyncClient
@@ -78,9 +78,11 @@ class Walk:
     visited: set[str] = field(default_factory=set)
 
     async def __call__(self, name, body=EXAMPLE, other=None, *, public=False, **params):
-        """Make a change, and return the response's JSON. Path parameters stay for later calls.
+        """Call a mutating operation, and return the response's JSON.
 
-        `other` is a second valid body, for commands.
+        Path parameters are kept for later calls.
+
+        `other` is a second valid body, which only subclasses use.
         """
         self.params |= params
         response = await self._take_step(name, body, self.params, {}, public=public)

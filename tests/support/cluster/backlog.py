@@ -1,6 +1,9 @@
-"""Reads from a cluster's database what it still has to do for an organizer.
+"""Reads an organizer's pending background work (jobs, mails, accounting journal rows) from a cluster's
+database.
 
-Work that a dead process had claimed stays in the backlog until its lease ends and another one has done it.
+Work that a dead process had claimed stays in the backlog until its lease expires and another process
+completes it. In the queries, a decision is the stored outcome of a command, and facts are the numbered
+changes that it caused, from which mails and journal rows are derived.
 """
 
 from __future__ import annotations
@@ -15,7 +18,10 @@ from veltrix.encoding.wire import decode_fact
 from veltrix.journal.conversion import concerns_journal
 
 HORIZON_S = 2 * limits.INVOICE_QUIET_S
-"""Leases, retries and quiet periods end within this time. Polls of open checkouts and reminders do not."""
+"""How far ahead scheduled work counts as pending.
+
+This covers leases, retries and invoice delays, but not reminders or polls of open checkouts.
+"""
 
 _LAST_FACTS = """
     SELECT partition, max(first_seq + facts - 1) AS seq FROM ledger.decisions
@@ -54,14 +60,14 @@ _DONE = """
 
 @dataclass(frozen=True)
 class Backlog:
-    """`waiting` names the work that is left. `done` grows with every accepted command and every mail."""
+    """A snapshot of progress. `waiting` names pending work, and `done` counts accepted commands and mails."""
 
     waiting: tuple[str, ...]
     done: int
 
 
 async def read_backlog(database: asyncpg.Pool, organizer: str) -> Backlog:
-    """Reads one snapshot, so that work cannot slip from one table into another unseen."""
+    """Read the backlog in one transaction, so that work that moves between tables is not missed."""
     horizon_ms = round((time.time() + HORIZON_S) * 1000)
     async with database.acquire() as connection, connection.transaction(isolation="repeatable_read"):
         waiting = [name for (name,) in await connection.fetch(_WAITING, organizer, horizon_ms)]
@@ -71,7 +77,7 @@ async def read_backlog(database: asyncpg.Pool, organizer: str) -> Backlog:
 
 
 async def claimed_jobs(database: asyncpg.Pool) -> list[tuple[str, str]]:
-    """Organizer and id of the jobs about an event, such as a rebooking, whose lease has just begun."""
+    """Return (organizer, job id) for each event job, such as a rebooking, that was just leased."""
     now_s = time.time()
     rows = await database.fetch(
         "SELECT organizer, id FROM registration.documents"

@@ -1,4 +1,8 @@
-"""Backs a running local cluster up and restores the backup, in the order that the manual gives."""
+"""Backs up and restores a running local cluster, in the order that the operator's manual gives.
+
+A backup has three parts: the ledger (the main database), the command log on the Kafka brokers, and the vault
+(the database of encryption keys).
+"""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""Runs `veltrix cluster` on a directory."""
+"""Runs `veltrix cluster` commands in a subprocess, for tests of a local cluster."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ COMMAND_S = 300.0  # starting a cluster can take minutes on a busy machine
 
 @dataclass(frozen=True)
 class Console:
-    """`veltrix cluster` on one directory."""
+    """A runner of `veltrix cluster` commands for the cluster in `directory`."""
 
     directory: Path
 
@@ -29,7 +29,7 @@ class Console:
         return json.loads(result.stdout)
 
     def states(self, code: int) -> dict[str, str]:
-        """The state of each process."""
+        """Return each process's state by name, asserting that `status` exits with `code`."""
         return {
             process["name"]: process["state"] for process in self.run_json("status", code=code)["processes"]
         }

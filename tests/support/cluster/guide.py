@@ -29,10 +29,14 @@ GUIDE = pages.DOCS / "operators/cluster.md"
 PUBLIC_NAME = "tickets.example.org"
 PUBLIC_URL = f"https://{PUBLIC_NAME}"
 SMALL_JVM = '[Service]\nEnvironment="JAVA_OPTIONS=-Xmx384m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"\n'
-"""Three brokers that compile with all optimizations on shared cores miss their heartbeats."""
+"""A systemd drop-in that limits Kafka's JVM.
+
+With full JIT compilation, brokers on shared cores miss heartbeats.
+"""
 
 
 def blocks(heading, language="sh"):
+    """Return the code blocks in one section of the guide."""
     section = pages.section(pages.read(GUIDE), heading)
     return [block.text for block in pages.blocks(section) if block.info == (language,)]
 
@@ -45,7 +49,7 @@ def write_inputs(directory):
 
 
 def install_programs(image, tools):
-    """Run the guide's installation. Apache's archive is made of the same jars, from `make engines`."""
+    """Run the guide's installation in `image`, with a Kafka archive built from the jars of `make engines`."""
     home = image / "root"
     build_wheel(ROOT, home)
     release = next((tools.own / "kafka").glob("kafka_*.jar")).stem
@@ -58,7 +62,7 @@ def install_programs(image, tools):
 
 
 class AddressRecords(httpx2.AsyncHTTPTransport):
-    """Connects to the machines in turn, as a name with three address records does."""
+    """An HTTP transport that connects to the machines in turn, like round-robin DNS."""
 
     def __init__(self, machines, tls):
         super().__init__(verify=ssl.create_default_context(cafile=tls.authority))
@@ -86,6 +90,8 @@ class Mailbox:
 
 @dataclass
 class Site:
+    """The deployment under test: its machines, an HTTP client, and fake payment and mail servers."""
+
     machines: Machines
     client: httpx2.AsyncClient
     provider: Provider
@@ -165,7 +171,7 @@ async def _mail_server(mailbox, address, tls):
 
 @contextmanager
 def _s3(directory, address, tls):
-    """SeaweedFS with the guide's bucket and login."""
+    """Run SeaweedFS as an S3 server with the guide's bucket and login."""
     login = {"accessKey": "tickets", "secretKey": "the-secret-key"}
     identity = {"name": "tickets", "credentials": [login], "actions": ["Read", "Write", "List"]}
     write_private(directory, {"s3.json": json.dumps({"identities": [identity]})})

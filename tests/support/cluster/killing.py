@@ -81,11 +81,12 @@ class Killer:
         return [process for process in self._running if process.kind == kind]
 
     async def server(self) -> Process:
-        """Any registration process, as a load balancer would choose it."""
+        """Return a random registration (web) process, as a load balancer would."""
         async with self._started:
             return self._random.choice(await self._started.wait_for(lambda: self.running("registration")))
 
     def wants(self, moment: Moment) -> bool:
+        """Return whether more kills are planned for this kind of moment."""
         return moment in self._gaps and self._kills_left.get(moment) != 0
 
     def stop_killing(self) -> None:

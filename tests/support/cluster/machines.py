@@ -1,7 +1,6 @@
-"""Three machines with Debian and systemd, each in its own network namespace.
+"""Simulates three Debian machines as systemd-nspawn containers, each in its own network namespace.
 
-A machine's disk is an overlay on one installed image. Machines reach each other and this computer, and have
-no other route.
+A machine's disk is an overlay on one installed image. Machines can reach only each other and the test host.
 """
 
 import shutil
@@ -22,11 +21,15 @@ init=$(cat "{directory}/${{1#root@}}/pid"); shift
 exec nsenter --all --root --wd --target "$init" env -i HOME=/root LANG=C.UTF-8 \\
     PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin bash -c "$*"
 """
+"""A stand-in for `ssh` that runs a command in a container's namespaces."""
 BOOT_S = 300
 
 
 class Machines:
-    """`directory/bin/ssh root@NAME COMMAND` runs a command on a machine."""
+    """The containers and their network.
+
+    `directory/bin/ssh root@NAME COMMAND` runs a command in a container.
+    """
 
     def __init__(self, directory, image):
         self.directory = directory
@@ -74,7 +77,7 @@ class Machines:
             self._wait_for_boot(name)
 
     def destroy(self, *names):
-        """Pull the machines' plugs, and delete their disks."""
+        """Disconnect and kill the machines, and delete their disks."""
         for name in names:
             self.network.cut(self.hosts[name].name)
         for name in names:
@@ -108,7 +111,10 @@ class Machines:
         return root
 
     def _cgroups(self, name):
-        """A machine's own control groups. In shared ones, each systemd would stop the others' units."""
+        """Return a machine's own cgroup paths.
+
+        In shared cgroups, each systemd would stop the others' units.
+        """
         top = Path("/sys/fs/cgroup")
         mounts = {
             "name=systemd": top / "systemd",
@@ -133,7 +139,7 @@ class Machines:
 
 
 def _init_of(container):
-    """The systemd of a container, once it runs."""
+    """Return a container's systemd process, or None if it is not running."""
     nspawn = find(container.pid)
     for process in process_tree(nspawn) if nspawn else ():
         with suppress(OSError):

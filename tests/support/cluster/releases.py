@@ -1,4 +1,4 @@
-"""Runs earlier releases from the repository's history."""
+"""Extracts earlier releases from the Git history, so that upgrade tests can run them."""
 
 import compileall
 import io
@@ -22,7 +22,7 @@ RELEASES = {
 
 
 def check_out(commit, directory, *folders):
-    """Write a release's source and these other folders into `directory`, and return that."""
+    """Extract `src` and `folders` of a commit into `directory`, and return the directory."""
     result = subprocess.run(
         ["git", "archive", "--format=zip", commit, "src", *folders],
         cwd=ROOT,
@@ -37,7 +37,7 @@ def check_out(commit, directory, *folders):
 
 
 def release_environment(commit, directory):
-    """A release's source as PYTHONPATH. It is compiled once here, not by each of its processes."""
+    """Extract and precompile a release, and return environment variables that make Python import it."""
     source = check_out(commit, directory / "released") / "src"
     assert compileall.compile_dir(source, quiet=1)
     return {"PYTHONPATH": str(source)}

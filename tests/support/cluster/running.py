@@ -30,7 +30,11 @@ def environment(directory: Path, **changes: str) -> dict[str, str]:
 
 
 class Process:
-    """A service process. The errors that it logs are appended to `errors`."""
+    """A service process.
+
+    `changes` overrides environment variables, `errors` collects logged errors, `tail` holds the latest
+    output, and `watch` is the base URL of the health endpoints.
+    """
 
     def __init__(
         self,
@@ -57,10 +61,10 @@ class Process:
         self._reading = asyncio.create_task(self._read())
 
     async def start(self) -> None:
-        """Start it and return once it says that it runs; raises if it ends instead.
+        """Start the process and wait until it logs "running". Raise if it exits first.
 
-        Loading takes as long as the machine needs, so only the test's timeout limits the wait. A process that
-        reaches no engine ends by itself after `operations.start_wait`, and says why.
+        Only the test's timeout limits the wait, because startup time depends on the machine. A process that
+        cannot reach Kafka, PostgreSQL or etcd exits after `operations.start_wait` and logs the reason.
         """
         await self.spawn()
         try:
@@ -139,7 +143,7 @@ class Cluster:
         self._database = f"postgresql://{postgres.superuser}@{postgres.host}:{postgres.port}/{name}"
 
     def connect(self) -> asyncpg.Pool:
-        """Connections to the platform's database, for `async with`."""
+        """Return a connection pool for the main database, to be used with `async with`."""
         return asyncpg.create_pool(self._database, min_size=1, max_size=3)
 
     async def run(self, *arguments: str, **changes: str) -> tuple[int, str, str]:
@@ -158,26 +162,26 @@ class Cluster:
         return report
 
     async def start(self, *kinds: str, **changes: str) -> list[Process]:
-        """Start processes of these kinds, all at once, with these changes of their environment."""
+        """Start one process per kind concurrently. `changes` overrides environment variables."""
         started = [Process(self, kind, changes) for kind in kinds]
         self.processes += started
         await asyncio.gather(*(process.start() for process in started))
         return started
 
     async def close(self) -> None:
-        """Kill what still runs."""
+        """Kill all remaining processes."""
         for process in self.processes:
             if process.process is not None and process.process.returncode is None:
                 await process.end(signal.SIGKILL)
 
     async def key(self) -> str:
-        """A new API key of the organizer `acme`."""
+        """Create and return an API key for the organizer `acme`."""
         code, out, err = await self.run("key", "create", "--organizer", "acme", "--json")
         assert code == 0, err
         return str(json.loads(out)["key"])
 
     def mails(self) -> int:
-        """How many mails were spooled."""
+        """Return the number of mails in the spool directory."""
         return len(list((self.directory / "spool").rglob("*.eml")))
 
 

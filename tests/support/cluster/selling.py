@@ -17,14 +17,17 @@ from veltrix.ops.cluster_files.topology import Kind
 
 @dataclass
 class Selling:
-    """One organizer who sells on the cluster."""
+    """A cluster, a fake Stripe account and one organizer's API client.
+
+    A `link` is an order's secret token.
+    """
 
     cluster: LocalCluster
     double: stripe.StripeDouble
     shop: Shop
 
     async def pay(self, links):
-        """Pay an order by card, wait for its tickets, and return the payment at the double."""
+        """Pay an order by card, wait for its confirmation, and return the fake provider's payment."""
         payment = await self.open_checkout(links)
         assert self.double.pay(payment.id)
         await self.shop.until_all("confirmed", links)
@@ -42,7 +45,7 @@ class Selling:
         return [invoice["number"] for invoice in page["items"]]
 
     async def until(self, condition, failure):
-        """Wait for a function's result to be true."""
+        """Wait until `condition()` is true. `failure` is the error message for a timeout."""
 
         async def attempt():
             return condition()
@@ -61,7 +64,7 @@ class Selling:
         await asyncio.to_thread(action, self.cluster.plan.of(*kinds))
 
     async def veltrix(self, *arguments):
-        """Exit code and JSON output of an operator's command."""
+        """Run a `veltrix` command, and return its exit code and JSON output."""
         return await asyncio.to_thread(run_veltrix, self.cluster, *arguments)
 
 

@@ -1,4 +1,8 @@
-"""The adapters of each port. Add a new adapter here, and all tests of its port run with it."""
+"""The registry of adapters that the conformance suites test.
+
+A port is an interface to storage or an external service, and an adapter implements it, for example in memory
+or on PostgreSQL. Add a new adapter here, and all tests of its port run with it.
+"""
 
 from __future__ import annotations
 
@@ -150,7 +154,7 @@ class AdapterUnderTest(Generic[Port]):
 
     @classmethod
     async def open(cls, entry: Entry[Port], directory: Path, **options: Any) -> AdapterUnderTest[Port]:
-        """Open the adapter; `options` go to each opening."""
+        """Open the adapter. `options` are also used whenever it is opened again."""
         return cls(entry, directory, options, await entry.open(directory, **options))
 
     async def reopen(self, **options: Any) -> Port:
@@ -160,7 +164,7 @@ class AdapterUnderTest(Generic[Port]):
         return self.adapter
 
     async def another(self) -> Port:
-        """A second instance on the same state, as another process would have it."""
+        """Open a second instance on the same stored state, as another process would."""
         opened = await self.entry.open(self.directory, **self.options)
         self._opened.append(opened)
         return opened

@@ -1,4 +1,9 @@
-"""Builds batches of ledger changes for tests, using the processing service's code or directly."""
+"""Builds batches of ledger changes for tests, using the processing service's code or directly.
+
+In production, the owner of a log partition reads a batch of commands, decides (accepts or refuses) each, and
+commits the resulting `Changes` to the ledger, the database of events and registrations. The owner's `Term` is
+its fencing token, and the `Head` is the partition's committed position.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +41,7 @@ class CommandGateway:
     state: PartitionState = field(default_factory=lambda: PartitionState(0))
     now_ms: int = NOW_MS
     asked: int = 0
+    """The number of envelopes created so far, which makes command ids unique."""
 
     async def take_over(self) -> Head:
         """Take ownership of the partition and resume from the ledger's head."""
@@ -109,7 +115,7 @@ async def gateway(ledger: WholeLedger, partition: int = 0, **overrides: Any) -> 
 
 
 async def rows(ledger: WholeLedger, *tables: str) -> list[tuple[str, tuple[object, ...]]]:
-    """The canonical rows, of these tables or of all."""
+    """Return the ledger's rows in their adapter-independent form, from `tables` or from all tables."""
     return [row async for row in ledger.rows() if not tables or row[0] in tables]
 
 

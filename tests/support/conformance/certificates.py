@@ -12,7 +12,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from tests.support.clock import VALID_FROM, VALID_UNTIL
 
-# Python 3.13 and later insist on what RFC 5280 asks of certificates.
+# Python 3.13 and later require the key usage extension in CA certificates (RFC 5280).
 _CA_KEY_USAGE = x509.KeyUsage(
     digital_signature=False,
     content_commitment=False,
@@ -34,15 +34,15 @@ class Authority:
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         builder = self._builder(self._name, self._key)
-        signs = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        ca_builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         self.file = directory / f"{name}.pem"
         self._write(
-            self.file, signs.add_extension(_CA_KEY_USAGE, critical=True).sign(self._key, hashes.SHA256())
+            self.file, ca_builder.add_extension(_CA_KEY_USAGE, critical=True).sign(self._key, hashes.SHA256())
         )
-        # The same authority as `openssl req -x509` makes it.
-        plain = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        # A variant without the key usage extension, as `openssl req -x509` creates it.
+        plain_builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
         self.file_without_key_usage = directory / f"{name}-without-key-usage.pem"
-        self._write(self.file_without_key_usage, plain.sign(self._key, hashes.SHA256()))
+        self._write(self.file_without_key_usage, plain_builder.sign(self._key, hashes.SHA256()))
 
     def issue(self, name: str, *hosts: str) -> tuple[Path, Path]:
         """Issue a server and client certificate for 127.0.0.1 and `hosts`.

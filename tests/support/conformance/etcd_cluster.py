@@ -28,7 +28,9 @@ class EtcdCluster:
     directory: Path
     stack: ExitStack
     extra: Sequence[str] = ()
+    """Additional etcd arguments. If there are any, the client URLs use HTTPS."""
     ctl_extra: Sequence[str] = ()
+    """Additional etcdctl arguments."""
     processes: dict[int, Running] = field(default_factory=dict)
     _starts: int = 0
 

@@ -1,4 +1,5 @@
-"""One fixture per port, parametrized over all adapters in `adapters.py`.
+"""Fixtures of the conformance suites: one per port (interface), parametrized over its adapters in
+`adapters.py`.
 
 The `lasting_` fixtures include only adapters whose state survives closing.
 """
@@ -66,7 +67,7 @@ def _asyncio_loop_factory(request: pytest.FixtureRequest) -> Callable[[], Abstra
 
 @pytest.fixture
 def simulated_engines() -> Worlds:
-    """The simulated engines of one test, by directory."""
+    """The simulated servers of one test, by directory."""
     return {}
 
 
@@ -94,6 +95,7 @@ async def lasting_log(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest
 
 @pytest.fixture(params=params(LEDGERS))
 async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
+    """A store of events, registrations and the outcomes of commands."""
     subject = await open_subject(request, tmp_path, clock=clock)
     yield subject
     await subject.close()
@@ -108,6 +110,7 @@ async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[AdapterUnderT
 
 @pytest.fixture(params=params(VAULTS))
 async def vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
+    """A store of the keys that encrypt personal data."""
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
@@ -143,6 +146,7 @@ async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterU
 
 @pytest.fixture(params=params(NOTICES))
 async def notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
+    """A store of queued mails and webhooks."""
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()

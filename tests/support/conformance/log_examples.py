@@ -6,11 +6,11 @@ from veltrix.ports.log import Log, Record
 
 
 def records(count: int, start: int = 0) -> list[Record]:
-    """Records that can be told apart."""
+    """Return `count` distinct log records, numbered from `start`."""
     return [Record(b"record %d" % number, f"trace-{number}", "me") for number in range(start, start + count)]
 
 
 async def values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
-    """All values from an offset on."""
+    """Return the payloads of a partition's records, starting at `offset`."""
     page = await log.read(partition, offset, 10_000, 0)
     return [record.value for record in page]

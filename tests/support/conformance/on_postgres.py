@@ -127,7 +127,7 @@ async def execute(server: PostgresServer, database: str, statements: str) -> Non
 async def open_pool(
     directory: Path, server: PostgresServer, user: str, database: str = PLATFORM, **changes: Any
 ) -> Postgres:
-    """Connections of a role to tables that were empty when the test began."""
+    """Open a connection pool as `user`, emptying the tables on the test's first call."""
     await empty_tables(server, directory, database)
     return await Postgres.open(replace(settings_of(server, user, database), **changes))
 

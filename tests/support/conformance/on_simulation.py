@@ -1,6 +1,7 @@
-"""The simulator's adapters without injected faults, with separate engines for each directory.
+"""Opens the simulator's adapters for the conformance suites, without injected faults.
 
-Tests of them run on the simulated event loop: `simulated_loop` is what makes it.
+Each test directory gets its own simulated servers ("engines"). The tests must run on the event loop that
+`simulated_loop` creates.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from veltrix.lab.simulator.topics import SimFeed, SimReplies, Topic
 from veltrix.ports.system import Clock
 
 ENGINE = "simulated_engines"
-"""The fixture that keeps the engines of a test, by directory."""
+"""The name of the fixture that holds a test's simulated servers, by directory."""
 
 
 def simulated_loop() -> SimulatedLoop:

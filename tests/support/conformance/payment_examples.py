@@ -1,4 +1,6 @@
-"""Orders and payments, for tests of payment providers."""
+"""Sample requests for tests of payment provider adapters: `OPENING` opens a checkout, and `ORDER` requests
+a refund.
+"""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ _QUERIES = {
 
 
 async def catalogue(server: PostgresServer, database: str) -> list[str]:
-    """Schemas, tables, columns, constraints, indexes, functions: with owners, privileges and comments."""
+    """Return one sorted line per schema object, including owners, privileges and comments."""
     connection = await asyncpg.connect(
         host=server.host, port=server.port, user=server.superuser, database=database
     )

@@ -71,7 +71,7 @@ async def _no_commit_waits(connection: Any) -> bool:
 
 
 async def waiting_commits(connection: Any) -> list[int]:
-    """Processing's server processes whose COMMIT waits for a standby."""
+    """Return the pids of the processing service's backends whose COMMIT waits for a standby."""
     rows = await connection.fetch(
         "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = $1", PROCESSING
     )
@@ -146,6 +146,6 @@ async def hung_host() -> AsyncIterator[str]:
 
 
 def closed_port() -> str:
-    """A host where nothing listens."""
+    """Return a local "host:port" address on which nothing listens."""
     with closing(socket.create_server(("127.0.0.1", 0))) as listener:
         return f"127.0.0.1:{listener.getsockname()[1]}"

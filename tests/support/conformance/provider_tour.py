@@ -1,4 +1,7 @@
-"""Every request that an adapter makes, with its double's responses, to compare with the provider's API."""
+"""Records a payment adapter's requests and the fake provider's responses, for comparison with the real API.
+
+The fake's page size (`listed`) is set to 1, so that pagination requests are recorded too.
+"""
 
 from dataclasses import replace
 
@@ -28,11 +31,11 @@ async def tour(harness):
     await harness.adapter.refunds(account, payment.reference, "EUR")
     harness.double.dispute(payment.id)
     await harness.adapter.look(account, payment.id)
-    payout, after = harness.double.pay_out("EUR").id, ""
+    payout, cursor = harness.double.pay_out("EUR").id, ""
     secret, check = await harness.adapter.register_webhook(account, NOTICE_URL), make_check()
     stored = StoredProviderAccount(harness.double.name, account.secret, secret, books_secret=mollie.BOOKS_KEY)
     await CheckRun(harness.adapter, stored, check, check.started_ms).start()
     assert {step.state for step in check.steps.values()} == {"passed"}
-    while after := (await harness.adapter.movements(account, payout, after)).after:
+    while cursor := (await harness.adapter.movements(account, payout, cursor)).after:
         pass
     return exchanges

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, suppress
 
 
 class Relay:
-    """Forwards connections. `cut` ends and refuses them, `mute` keeps them and forwards nothing."""
+    """A TCP proxy. `cut` aborts and refuses connections, and `mute` keeps them open but forwards nothing."""
 
     def __init__(self, target: str) -> None:
         host, _, port = target.rpartition(":")
@@ -67,7 +67,7 @@ class Relay:
 
 @asynccontextmanager
 async def relay(target: str) -> AsyncIterator[Relay]:
-    """A relay to "host:port"."""
+    """Run a proxy to `target`, which is given as "host:port"."""
     proxy = Relay(target)
     await proxy.start()
     try:

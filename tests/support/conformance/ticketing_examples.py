@@ -20,8 +20,10 @@ from veltrix.domain.orders.registration import Registration
 
 
 def conference(**changes: Any) -> EventSpec:
-    """Three seats, a workshop for one, a dinner for two, and a waitlist."""
-    addons = {"addon_to": (), "price_minor": 500}
+    """Return an event with three seats, a waitlist, and two add-ons: a workshop for one and a dinner for
+    two.
+    """
+    addons = {"addon_to": (), "price_minor": 500}  # an empty `addon_to` allows every ticket type
     settings: dict[str, Any] = {
         "pools": (
             PoolSpec("main", capacity=3),

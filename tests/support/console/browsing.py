@@ -66,7 +66,7 @@ class Browser:
 
 
 def mails(platform) -> list[tuple[str, EmailMessage]]:
-    """The mails that the console asked notification to send: recipient and mail."""
+    """Return the (recipient, mail) pairs that the console has queued for the notification service."""
     queued = []
     for action in platform.notification_settings._actions:
         key = platform.notification_ports.secret_key
@@ -78,7 +78,7 @@ def mails(platform) -> list[tuple[str, EmailMessage]]:
 
 
 def link_in(mail: EmailMessage) -> str:
-    """The path of the sign-in link in a mail, which both parts have."""
+    """Return the path of a mail's sign-in link, asserting that the text and HTML parts both contain it."""
     plain, rich = (mail.get_body((kind,)).get_content() for kind in ("plain", "html"))
     (path,) = re.findall(r"/console/sign-in/[\w-]{43}", plain)
     assert path in rich

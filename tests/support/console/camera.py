@@ -1,4 +1,4 @@
-"""Videos for a simulated camera."""
+"""Writes videos for Chromium's fake camera, for tests of the ticket scanner."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Signs in a helper's phone for check-in at an event."""
+"""Signs in the phone of a helper (a person who checks tickets at the entrance) through a helper link."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Scanning tickets on the door page in a browser."""
+"""Helpers that scan tickets on the check-in ("door") page in a Chromium tab."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def result_of(tab, before=""):
 
 
 async def scan(tab, text, before=""):
-    """Scan as a scanner does: type, and press Enter."""
+    """Type a code and press Enter, like a barcode scanner. Return the result's colour and text."""
     await tab.run('document.querySelector("[data-part=input]").focus()')
     await tab.type(text)
     await tab.press("Enter")

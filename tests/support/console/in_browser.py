@@ -26,7 +26,7 @@ async def served_console(**changes):
 
 
 async def check_page(tab):
-    """Check the open page: axe finds nothing, no errors in the console, and it does not scroll sideways."""
+    """Assert that the open page has no accessibility violations, JavaScript errors or horizontal overflow."""
     page_label = await tab.run("location.pathname + ' ' + document.title")
     assert await tab.violations() == [], page_label
     assert await tab.run(WIDER) == [], page_label

@@ -1,9 +1,12 @@
-"""Events of each kind, created with the console's form."""
+"""Sample inputs for the console's "new event" form, for several kinds of event, and helpers that submit
+them.
+"""
 
 from tests.support.console.forms import form_of
 from tests.support.series.series import dates, wait_for_series
 
 HOSTS = "\n".join(f"Subject {number}, Room {number}" for number in range(1, 41))
+"""Forty teachers' subjects and rooms, one per line, each of which offers appointments."""
 BLOOD_DRIVE = {
     "kind": "appointments",
     "begins": "2031-01-20",

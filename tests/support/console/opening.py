@@ -1,4 +1,4 @@
-"""What an organizer enters before opening a paid event."""
+"""A sample paid event, and the seller's legal details that an organizer enters before opening its sales."""
 
 from tests.support.platform import EVENT
 

@@ -30,7 +30,7 @@ def render_code(code: segno.QRCode) -> Image.Image:
 
 
 def photo(seed: int, text: str) -> Photo:
-    """A photo of a code. The same seed gives the same one."""
+    """Return a simulated photo of a QR code for `text`. The result is deterministic for each seed."""
     rnd = random.Random(seed)
     code = segno.make(text, error=rnd.choice("LMQH"), boost_error=False, micro=False)
     paper = render_code(code)
@@ -63,7 +63,7 @@ def _background(rnd: random.Random) -> Image.Image:
 
 
 def _light(rnd: random.Random) -> Image.Image:
-    """Light from one side."""
+    """Return a brightness gradient that simulates light from one side."""
     darkest = rnd.uniform(0.3, 0.9)
     light = Image.linear_gradient("L").resize((1600, 1600)).rotate(rnd.uniform(0, 360))
     light = light.crop((480, 560, 480 + SIZE[0], 560 + SIZE[1]))
@@ -71,17 +71,19 @@ def _light(rnd: random.Random) -> Image.Image:
 
 
 def _perspective(width: int, side: float, tilt: float, rnd: random.Random) -> tuple[float, ...]:
-    """Maps points of the photo to points of a square sheet, turned and tilted in front of the camera."""
+    """Return Pillow's perspective coefficients for a square sheet that is rotated and tilted before the
+    camera.
+    """
     turn, scale = rnd.uniform(0, 2 * math.pi), side / width
     cos, sin = math.cos(turn) * scale, math.sin(turn) * scale
     x, y = SIZE[0] / 2 + rnd.uniform(-40, 40), SIZE[1] / 2 + rnd.uniform(-20, 20)
-    # Columns: the sheet's two edges and its middle, in space.
-    edge = [cos, sin * math.cos(tilt), sin * math.sin(tilt)]
-    other = [-sin, cos * math.cos(tilt), cos * math.sin(tilt)]
-    middle = [-width / 2 * (a + b) for a, b in zip(edge, other, strict=True)]
-    middle[2] += FOCAL_LENGTH
+    # The matrix columns are the sheet's two axes and its origin, in camera coordinates.
+    x_axis = [cos, sin * math.cos(tilt), sin * math.sin(tilt)]
+    y_axis = [-sin, cos * math.cos(tilt), cos * math.sin(tilt)]
+    origin = [-width / 2 * (a + b) for a, b in zip(x_axis, y_axis, strict=True)]
+    origin[2] += FOCAL_LENGTH
     (a, d, g), (b, e, h), (c, f, i) = (
-        (FOCAL_LENGTH * u + x * w, FOCAL_LENGTH * v + y * w, w) for u, v, w in (edge, other, middle)
+        (FOCAL_LENGTH * u + x * w, FOCAL_LENGTH * v + y * w, w) for u, v, w in (x_axis, y_axis, origin)
     )
     inverse = (
         e * i - f * h, c * h - b * i, b * f - c * e,

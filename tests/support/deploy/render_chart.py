@@ -27,7 +27,7 @@ engines = [
 ]
 for document in documents + (engines if "cluster" in values else []):
     group = document["apiVersion"].rpartition("/")[0]
-    if "." not in group or group.endswith(".k8s.io"):  # others are resources of operators
+    if "." not in group or group.endswith(".k8s.io"):  # skip custom resources
         for version in ("1.27", "1.37"):
             kubernetes_validate.validate(document, version, strict=True)
 json.dump([*documents, {"kind": "Notes", "metadata": {}, "text": notes}], sys.stdout)

@@ -43,7 +43,7 @@ _HEADERS: dict[str, Any] = {
 
 
 def types() -> dict[str, str]:
-    """Every type that is posted, with its meaning up to the first semicolon, in the code's order."""
+    """Map each webhook type to a summary: its enum member's docstring up to the first semicolon."""
     summaries = {
         f"veltrix.{kind}.v{FACT_VERSION}": meaning.partition(";")[0].rstrip(".") + "."
         for kind, meaning in (public_facts() | meanings_of(ChangeKind)).items()
@@ -54,7 +54,7 @@ def types() -> dict[str, str]:
 def document() -> dict[str, Any]:
     (fact, change, ping), schemas = schemas_of([CloudEvent, ChangeEvent, Ping])
     meanings = types()
-    named = {name.removeprefix("veltrix.").rpartition(".")[0]: name for name in meanings}
+    types_by_kind = {name.removeprefix("veltrix.").rpartition(".")[0]: name for name in meanings}
     return {
         "asyncapi": "3.0.0",
         "info": {
@@ -68,7 +68,7 @@ def document() -> dict[str, Any]:
             "endpoint": {
                 "address": None,
                 "description": "The URL that the organizer set for the endpoint.",
-                "messages": {short: {"$ref": f"#/components/messages/{short}"} for short in named},
+                "messages": {short: {"$ref": f"#/components/messages/{short}"} for short in types_by_kind},
             }
         },
         "operations": {
@@ -93,7 +93,7 @@ def document() -> dict[str, Any]:
                         ]
                     },
                 }
-                for short, name in named.items()
+                for short, name in types_by_kind.items()
             },
             "schemas": {"Headers": _HEADERS, **dict(sorted(schemas.items()))},
         },

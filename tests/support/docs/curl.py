@@ -13,7 +13,7 @@ TIMED_OUT = 28
 
 
 def parser() -> argparse.ArgumentParser:
-    """The options that the documents may use; any other is an error."""
+    """Return a parser that accepts only the curl options that the manual may use."""
     options = argparse.ArgumentParser(prog="curl", allow_abbrev=False)
     options.add_argument("url")
     options.add_argument("-f", dest="fail", action="store_true")
@@ -29,7 +29,7 @@ def parser() -> argparse.ArgumentParser:
 
 
 def main(arguments: list[str]) -> int:
-    """Send the request and write the body as it comes; the exit code is curl's."""
+    """Send the request, stream the response body, and return the exit code that curl would."""
     options = parser().parse_args(arguments)
     data = sys.stdin.read() if options.data == "@-" else options.data
     headers = [

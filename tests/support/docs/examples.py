@@ -1,4 +1,6 @@
-"""Runs the manual's examples and compares their output."""
+"""Runs the manual's `sh example` code blocks against a server, and compares their output with the JSON
+blocks that follow them.
+"""
 
 from __future__ import annotations
 
@@ -19,18 +21,21 @@ from tests.support.paths import ROOT
 EXACT_FIELDS = frozenset(
     {"due_minor", "type", "title", "status", "refusal", "slug", "category", "name", "email", "key"}
 )
+"""Fields whose values must match the manual. For other fields, only the type must match."""
 RESPONSE_BLOCKS = (("json", "answer"), ("json", "lines"))
 TIMEOUT_S = 60.0
 QUICK_START = pages.DOCS / "api/index.md"
 
 
 def examples(page: Path) -> list[pages.Block]:
-    """The blocks of a page that are run."""
+    """Return a page's runnable code blocks."""
     return [block for block in pages.blocks(pages.read(page)) if block.info[:2] == ("sh", "example")]
 
 
 def script(page: Path, platform: ServerProcess, outputs: Path) -> str:
-    """One shell script of all examples; what each prints goes to a file named after its line."""
+    """Return a shell script of all examples, which saves each output in a file named after its line
+    number.
+    """
     parts = ["set -eu"]
     for block in examples(page):
         body = block.text.replace("URL=http://127.0.0.1:8080", f"URL={platform.url}")
@@ -57,7 +62,10 @@ async def follow(page: Path, platform: ServerProcess, work: Path, **variables: s
 async def run(
     page: Path, platform: ServerProcess, work: Path, variables: dict[str, str], after: Path | None = None
 ) -> Path:
-    """Run a page's examples, `after` those of another page in one shell; returns the folder of outputs."""
+    """Run a page's examples, and return the folder of outputs.
+
+    The page `after` runs first, in the same shell.
+    """
     outputs, earlier_outputs = work / "outputs", work / "earlier-outputs"
     outputs.mkdir()
     earlier_outputs.mkdir()
@@ -86,7 +94,7 @@ async def run(
 
 
 def printed_by(outputs: Path) -> dict[int, str]:
-    """What each block printed, by its line."""
+    """Return each example's output by its line number."""
     return {int(path.name): path.read_text(encoding="utf-8") for path in sorted(outputs.iterdir())}
 
 

@@ -64,7 +64,7 @@ def prose(text: str) -> str:
 
 
 def headings(text: str) -> set[str]:
-    """The anchors of a document's headings, as code hosts make them."""
+    """Return the anchors of a document's headings, as GitHub generates them."""
     anchors: set[str] = set()
     for match in re.finditer(r"^#{1,6} +(.+?) *$", prose(text), re.MULTILINE):
         plain = re.sub(r"[^\w\- ]", "", re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", match[1]).lower())

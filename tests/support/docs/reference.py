@@ -1,4 +1,6 @@
-"""The generated pages of the API manual."""
+"""Generates the API manual's reference pages (operations, statuses and webhook kinds) from the source
+code.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,7 @@ def scope_label(operation: Operation) -> str:
 
 
 def operations_page(operations: Iterable[Operation]) -> str:
-    """docs/api/operations.md: the core, a table for each topic, and the deprecated operations."""
+    """Return the content of docs/api/operations.md: core operations, a table per topic, and deprecations."""
     rows, deprecated = defaultdict(list), []
     for operation in operations:
         row = f"| `{operation.method} {operation.path}` | {scope_label(operation)} | `{operation.name}` |"
@@ -67,7 +69,7 @@ def operations_page(operations: Iterable[Operation]) -> str:
 
 
 def public_facts() -> dict[str, str]:
-    """The meanings of the facts that endpoints receive."""
+    """Return the description of each kind of ledger change ("fact") that is sent to webhook endpoints."""
     return {kind: meaning for kind, meaning in meanings_of(FactKind).items() if kind in PUBLIC_KINDS}
 
 

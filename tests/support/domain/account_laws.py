@@ -1,6 +1,8 @@
-"""Asserts the invariants of a registration's account, and that its journal rows add up to it.
+"""Asserts the invariants of a registration's account, and that its accounting journal rows add up to it.
 
-An account holds charges and funds. A pot says what money is assigned to, such as a price or a fee.
+An account holds charges (amounts owed) and funds (money received). A pot says what money is assigned to, such
+as a price or a fee. A fact is one recorded change, with its journal rows. Older versions of the business
+rules store no account (`UNSET`), so the account is derived from the registration.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ EXTERNAL_POTS = (Pot.OUTSIDE, Pot.TRANSIT)
 
 
 def check_account(event, registration):
-    """Assert what holds for the account of any registration, under any rules."""
+    """Assert the invariants that every account must satisfy under every version of the rules."""
     account = account_of(event.spec, registration)
     assert sum(funds.amount_minor for funds in account.funds) == (
         registration.payment.paid_minor if registration.payment else 0
@@ -37,12 +39,14 @@ def check_account(event, registration):
     sending = [refund for refund in account.refunds if refund.status is RefundStatus.SENDING]
     assert account.funds_minor(Pot.SENDING) == sum(refund.amount_minor for refund in sending)
     if account.due_minor():
-        assert account.spendable_minor() == account.funds_minor(Pot.PRICE, Pot.FEE), "own money pays first"
+        assert account.spendable_minor() == account.funds_minor(Pot.PRICE, Pot.FEE), (
+            "funds are unused despite a debt"
+        )
     if registration.account is UNSET:
         derived = _full_account(registration, lambda ticket: rates_of(event.spec.category(ticket.category)))
         assert (account.charges, set(account.funds), account.payments, account.refunds) == (
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
-        ), "the shortcut gives the same account"  # fmt: skip
+        ), "account_of must match the full derivation"  # fmt: skip
     else:
         resettled = copy(registration)
         settle(event, resettled)

@@ -1,4 +1,8 @@
-"""A conference with add-ons and payments, for tests of the rules."""
+"""A sample conference with add-ons and payments, for tests of the business rules.
+
+`Partition` is the in-memory test harness that runs commands. A `Judgement` is a command's outcome with the
+changes ("facts") that it caused.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,11 @@ TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", days=14)
 
 
 def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
-    """A conference with two workshops at the same time and a dinner, and a waitlist."""
+    """Return an event with `seats` tickets, a waitlist, and three add-ons for `places` people each.
+
+    The two workshops are in one group, so they exclude each other, and `addon_to=()` offers them with every
+    ticket type. The dinner requires a "std" ticket.
+    """
     settings: dict[str, Any] = {
         "pools": tuple(
             PoolSpec(key, size)

@@ -1,7 +1,11 @@
 """A slow, simple reference model of the registration rules, to compare with the real implementation.
 
-It keeps plain lists and recounts everything each time. It shares only value types with the domain; every rule
-is implemented again. Of all reasons to refuse a command, it reports the first in `Refusal`.
+The model keeps plain lists and recounts everything each time. It shares only value types with the domain;
+every rule is implemented again. Each command handler returns a list of facts (the changes made) or a set of
+refusals, of which the first in `Refusal` is reported.
+
+A category is a ticket type, a pool is a capacity that ticket types share, and a hold is a reservation with a
+deadline. `holder` is a counter that rises with each transfer, which invalidates older links and tickets.
 """
 
 from __future__ import annotations
@@ -23,7 +27,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 PRECEDENCE = list(Refusal)
 SEATED = (Status.HELD, Status.CONFIRMED)
 ACTIVE = (*SEATED, Status.WAITLISTED)
-OFFERED_AFTER = (  # facts by which a seat comes free or the line gets shorter
+OFFERED_AFTER = (  # facts that can free a seat or shorten the waitlist
     FactKind.EVENT_CHANGED,
     FactKind.EVENT_OPENED,
     FactKind.REGISTRATION_CANCELLED,
@@ -33,6 +37,7 @@ OFFERED_AFTER = (  # facts by which a seat comes free or the line gets shorter
     FactKind.REGISTRATION_MOVED,
 )
 SKIPPED_SHOWN = 16
+"""The maximum number of overtaken registrations that a promotion's fact lists."""
 
 
 @dataclass
@@ -113,7 +118,7 @@ class ModelEvent:
         return self.pool_demand([item.category for item in registration.capacity_items()])
 
     def taken(self, pool: str) -> int:
-        """Held and confirmed seats of a pool, counted one by one."""
+        """Count the held and confirmed seats of a pool."""
         return sum(
             self.needs(registration)[pool]
             for registration in self.registrations
@@ -127,7 +132,7 @@ class ModelEvent:
         return max(0, self.capacity(pool) - self.taken(pool))
 
     def has_room(self, needs: Counter[str]) -> bool:
-        """Whether a whole party finds room."""
+        """Return whether every pool has the needed number of free seats."""
         return all(self.free(pool) >= count for pool, count in needs.items())
 
     def waitlist(self) -> list[ModelRegistration]:
@@ -138,7 +143,7 @@ class ModelEvent:
         return sorted(waiting, key=lambda registration: registration.arrival)
 
     def strict(self) -> bool:
-        """Whether newcomers queue even where those who wait cannot use what is free."""
+        """Return whether new orders must queue even if no waitlisted order fits the free seats."""
         return self.spec.waitlist is not None and self.spec.waitlist.mode is WaitlistMode.STRICT
 
     def waiting_ahead_of(self, registration: ModelRegistration) -> list[ModelRegistration]:
@@ -151,7 +156,7 @@ class ModelEvent:
         ]
 
     def must_queue(self, needs: Counter[str]) -> bool:
-        """Whether a newcomer must let those who wait go first."""
+        """Return whether a new order must queue behind the waitlist."""
         if self.strict():
             return any(self.needs(registration)[pool] for registration in self.waitlist() for pool in needs)
         return any(self.has_room(self.needs(registration)) for registration in self.waitlist())
@@ -207,7 +212,7 @@ class Naive:
 
     def decide(self, envelope: Envelope, offset: int, append_ms: int, new_id: str) -> Expected:
         """Decide a command. `new_id` is the id of anything it creates, which the model cannot compute."""
-        before = self.now
+        previous_now = self.now
         if envelope.stamp_ms is not None and envelope.stamp_ms >= 0:
             self.now = max(self.now, min(append_ms, envelope.stamp_ms + 5_000))
         if envelope.id in self.fingerprints:
@@ -217,7 +222,9 @@ class Naive:
         if isinstance(envelope.body, commands.CorrectTime):
             assert envelope.stamp_ms is not None
             corrected = median([append_ms, envelope.stamp_ms, envelope.body.ledger_ms])
-            self.now = corrected if corrected > before or before - corrected > 10_000 else before
+            self.now = (
+                corrected if corrected > previous_now or previous_now - corrected > 10_000 else previous_now
+            )
             return Expected(Outcome.ACCEPTED)
         event = self.events.get(envelope.event)
         if event is not None and event.organizer != envelope.organizer:
@@ -234,21 +241,25 @@ class Naive:
         offering = isinstance(envelope.body, commands.ContinuePromotions) or any(
             fact.kind in OFFERED_AFTER for fact in own_facts
         )
-        after = self._promote(event, self.promotions_max - len(facts), offering=offering)
+        later_promotions = self._promote(event, self.promotions_max - len(facts), offering=offering)
         if event is not None:
             self.promotions_pending = (
-                len(facts) + len(after) == self.promotions_max
+                len(facts) + len(later_promotions) == self.promotions_max
                 and self._next_to_promote(event, offering) is not None
             )
         outcome = Outcome.ACCEPTED if refusal is None else Outcome.REFUSED
-        facts = [*facts, *own_facts, *after]
+        facts = [*facts, *own_facts, *later_promotions]
         for registration in event.registrations if event is not None else ():
             if any(fact.subject == registration.id for fact in facts):
                 registration.changed = self.now
         return Expected(outcome, refusal, facts)
 
     def _next_to_promote(self, event: ModelEvent, offering: bool) -> ModelRegistration | None:
-        """Return the next registration to promote from the waitlist, if any."""
+        """Return the next registration to promote from the waitlist, if any.
+
+        `offering` means that seats may just have been freed, so even a strict waitlist skips orders that do
+        not fit.
+        """
         if not promotes(event) or self.now >= event.ends_ms():
             return None
         for registration in event.waitlist():
@@ -264,16 +275,16 @@ class Naive:
             promoted = self._next_to_promote(event, offering)
             if promoted is None:
                 break
-            passed = event.waiting_ahead_of(promoted)
+            overtaken = event.waiting_ahead_of(promoted)
             skipped: list[tuple[str, str, int, int]] = []
-            sizes: list[Counter[str]] = []
-            for registration in passed:
+            seen_needs: list[Counter[str]] = []
+            for registration in overtaken:
                 needs = event.needs(registration)
-                if needs in sizes:
+                if needs in seen_needs:
                     continue
-                sizes.append(needs)
-                short = min(pool for pool, count in needs.items() if event.free(pool) < count)
-                skipped.append((registration.id, short, needs[short], event.free(short)))
+                seen_needs.append(needs)
+                short_pool = min(pool for pool, count in needs.items() if event.free(pool) < count)
+                skipped.append((registration.id, short_pool, needs[short_pool], event.free(short_pool)))
             self._seat(event, promoted)
             facts.append(
                 ModelFact(FactKind.REGISTRATION_PROMOTED, promoted.id, tuple(skipped[:SKIPPED_SHOWN]))
@@ -340,8 +351,8 @@ class Naive:
         reasons = ended_refusals(event)
         if body.if_version != event.version:
             reasons.add(Refusal.VERSION_CONFLICT)
-        lost = {pool.key for pool in event.spec.pools} - {pool.key for pool in body.spec.pools}
-        if body.spec.slug != event.spec.slug or (lost and event.status is not EventStatus.DRAFT):
+        removed_pools = {pool.key for pool in event.spec.pools} - {pool.key for pool in body.spec.pools}
+        if body.spec.slug != event.spec.slug or (removed_pools and event.status is not EventStatus.DRAFT):
             reasons.add(Refusal.INVALID_CHANGE)
         if reasons or body.spec == event.spec:
             return reasons or []
@@ -495,6 +506,7 @@ class Naive:
     def _correct(
         self, event: ModelEvent, _: Envelope, body: commands.CorrectHold, *__: Any
     ) -> FactsOrRefusals:
+        """Recompute the deadline of a hold that was set while the clock ran ahead."""
         registration = event.find(body.registration)
         if (
             registration is None
@@ -655,7 +667,7 @@ def record_change(registration: ModelRegistration, kind: FactKind) -> list[Model
 
 
 def promotes(event: ModelEvent) -> bool:
-    """Whether those who wait may get seats."""
+    """Return whether the event's status allows promotions from the waitlist."""
     waitlist = event.spec.waitlist
     if event.status is EventStatus.CLOSED:
         return waitlist is not None and waitlist.promote_after_close

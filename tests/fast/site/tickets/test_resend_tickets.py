@@ -1,4 +1,8 @@
-"""Resending lost tickets by e-mail without revealing who is registered."""
+"""Tests for resending lost tickets by e-mail without revealing who is registered.
+
+The web service does not send the mail itself. It queues an "admin action" for the notification service, so
+these tests inspect that queue on the in-memory platform.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +37,9 @@ async def test_response_is_identical_for_known_unknown_and_repeated_addresses():
         text = (await platform.public.get(responses[0].headers["location"])).text
         assert "If there are tickets for this address, an e-mail is on its way." in text
         actions = await platform.notification_settings.actions(0, 10)
-        assert len(actions) == 2  # asking again at once does nothing
-        ada = (await platform.ledger.registration(created["registration"]["id"])).person
-        assert actions[0].addresses == (ada,)
+        assert len(actions) == 2  # Ada's repeated request queues no third action
+        ada_address_hash = (await platform.ledger.registration(created["registration"]["id"])).person
+        assert actions[0].addresses == (ada_address_hash,)
         assert (actions[0].kind, actions[0].wanted) == (AdminActionKind.TICKETS, Wanted(event=event))
 
 
@@ -58,6 +62,7 @@ async def test_invalid_address_is_redisplayed_with_an_error():
 
 
 async def test_distinct_addresses_are_rate_limited_per_client_and_event(monkeypatch):
+    """After the limit is reached, an address that was already requested and another event still work."""
     monkeypatch.setattr(limits, "TICKETS_ASKED_S", 600)
     monkeypatch.setattr(limits, "TICKETS_ASKED_MAX", 10)
     async with running_platform() as platform:

@@ -1,4 +1,8 @@
-"""Downloading tickets as PDF and calendar files."""
+"""Tests for downloading tickets as PDF and calendar files from the in-memory platform.
+
+`/r/{link}` is the buyer's order page, where `link` is the order's secret token. `person("Ada", 2)` orders two
+tickets.
+"""
 
 from __future__ import annotations
 
@@ -43,9 +47,9 @@ async def test_calendar_entry_contains_neither_link_nor_ticket_code():
         (entry,) = icalendar.Calendar.from_ical(response.text).walk("VEVENT")
         assert entry["uid"] == created["registration"]["id"]
         assert entry["summary"] == "Party"
-        plain = response.text.replace("\r\n ", "")
-        assert created["link"] not in plain
-        assert created["registration"]["seats"][0]["ticket"] not in plain
+        unfolded = response.text.replace("\r\n ", "")
+        assert created["link"] not in unfolded
+        assert created["registration"]["seats"][0]["ticket"] not in unfolded
 
 
 async def test_calendar_sequence_rises_when_the_event_moves():
@@ -63,6 +67,7 @@ async def test_calendar_sequence_rises_when_the_event_moves():
             assert (await platform.organizer.patch(f"/v1/events/{event}", json=times)).status_code == 200
         facts = await platform.ledger.facts(0, 0, 100)
         assert sequences[0] < sequences[1]
+        # Facts are numbered changes. `facts[-2]` is the first move, which the second download includes.
         assert sequences[1] >= facts[-2].seq
 
 

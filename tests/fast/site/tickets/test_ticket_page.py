@@ -1,4 +1,8 @@
-"""The ticket page that attendees show at the entrance."""
+"""Tests for the ticket page that attendees show at the entrance, on the in-memory platform.
+
+`/r/{link}` is the buyer's order page, where `link` is the order's secret token. `/r/{link}/tickets` is the
+ticket page.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +17,15 @@ IPHONE = "Mozilla/5.0 (iPhone; CPU iPhone OS 18_0 like Mac OS X) Safari/604.1"
 ANDROID = "Mozilla/5.0 (Linux; Android 15; Pixel 9) Chrome/131.0 Mobile Safari/537.36"
 
 
-@pytest.mark.parametrize(("begins_h", "first"), [(72, False), (5, True), (-3, True)])
-async def test_link_redirects_to_the_tickets_on_the_day_of_the_event(begins_h, first):
+@pytest.mark.parametrize(("starts_in_h", "redirects"), [(72, False), (5, True), (-3, True)])
+async def test_link_redirects_to_the_tickets_on_the_day_of_the_event(starts_in_h, redirects):
     """There is no redirect with `all=1`, or if a status message must be shown."""
     async with running_platform() as platform:
-        event = await platform.open_event(**times(begins_h))
+        event = await platform.open_event(**times(starts_in_h))
         link = (await platform.register(event, person("Ada", 2))).json()["link"]
         response = await platform.public.get(f"/r/{link}?lang=de")
         location = response.headers.get("location", "")
-        assert location == (f"/r/{link}/tickets?lang=de" if first else "")
+        assert location == (f"/r/{link}/tickets?lang=de" if redirects else "")
         page = (await platform.public.get(f"/r/{link}/tickets?lang=de")).text
         assert f"/r/{link}?lang=de&amp;all=1" in page
         for query in ("all=1", "done=register"):
@@ -96,5 +100,5 @@ async def test_day_ticket_shows_only_the_day_it_is_valid_for():
         monday, tuesday = ("2031-06-09", "Mon 9 Jun 2031"), ("2031-06-10", "Tue 10 Jun 2031")
         assert await date_badges("tue") == [tuesday]
         assert await date_badges("mon", "tue") == [monday, tuesday]
-        ((day, words),) = await date_badges("both")
-        assert (day, words) == ("", "9 and 10 June 2031")
+        ((day, label),) = await date_badges("both")
+        assert (day, label) == ("", "9 and 10 June 2031")

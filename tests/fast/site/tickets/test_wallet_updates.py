@@ -1,4 +1,8 @@
-"""Updating Apple Wallet and Google Wallet passes, against fake Apple and Google servers."""
+"""Tests that tickets saved in Apple Wallet or Google Wallet ("passes") follow changes to their event.
+
+The in-memory platform talks to local fake Apple and Google servers. The wallet that a test does not use is
+pointed at the unused port 9. The number at the end of a download URL is the ticket's number.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ PUSH_TOKEN = "a1b2c3"
 
 
 def pass_in(response):
-    """Return the content of a pass file."""
+    """Return the parsed `pass.json` of a downloaded Apple Wallet pass."""
     with zipfile.ZipFile(io.BytesIO(response.content)) as archive:
         return json.loads(archive.read("pass.json"))
 
@@ -66,24 +70,27 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
 
     Cancelling voids the pass.
     """
-    server = Authority(tmp_path).issue("server")
+    server_certificate = Authority(tmp_path).issue("server")
     dead_tokens = {"dead"}
-    async with apple_push_server(*server, files / "authority.pem", dead_tokens) as (push_url, pushes):
+    async with apple_push_server(*server_certificate, files / "authority.pem", dead_tokens) as (
+        push_url,
+        pushes,
+    ):
         settings = updating_settings(push_url, "http://127.0.0.1:9")
         async with running_platform(settings) as platform:
             event = await platform.open_event()
             created = (await platform.register(event, person("Ada"))).json()
-            first = pass_in(await platform.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en"))
-            service = first["webServiceURL"].removeprefix("http://house") + "/v1"
-            serial, type_ = first["serialNumber"], first["passTypeIdentifier"]
-            phone = platform.client(authorization=f"ApplePass {first['authenticationToken']}")
+            original_pass = pass_in(await platform.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en"))
+            service = original_pass["webServiceURL"].removeprefix("http://house") + "/v1"
+            serial, pass_type = original_pass["serialNumber"], original_pass["passTypeIdentifier"]
+            phone = platform.client(authorization=f"ApplePass {original_pass['authenticationToken']}")
             stranger = platform.client(authorization="ApplePass guessed")
-            path = f"{service}/devices/phone-1/registrations/{type_}"
+            path = f"{service}/devices/phone-1/registrations/{pass_type}"
             for client, status in ((stranger, 401), (phone, 201), (phone, 200)):
                 response = await client.post(f"{path}/{serial}", json={"pushToken": PUSH_TOKEN})
                 assert response.status_code == status, response.text
-            dead = f"{service}/devices/phone-2/registrations/{type_}/{serial}"
-            assert (await phone.post(dead, json={"pushToken": "dead"})).status_code == 201
+            dead_phone_path = f"{service}/devices/phone-2/registrations/{pass_type}/{serial}"
+            assert (await phone.post(dead_phone_path, json={"pushToken": "dead"})).status_code == 201
             assert (await phone.get(f"{path}?passesUpdatedSince=0")).status_code == 204
 
             change = {"title": "New name", "venue": "Quay", "change_note": "A pipe burst."}
@@ -94,12 +101,12 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
 
             await eventually(both_phones_notified)
             assert {push_token for push_token, *_ in pushes} == {PUSH_TOKEN, "dead"}
-            assert pushes[0][1:] == (type_, b"{}")
+            assert pushes[0][1:] == (pass_type, b"{}")
             changed = (await platform.public.get(f"{path}?passesUpdatedSince=0")).json()
             assert changed["serialNumbers"] == [serial]
-            again = await platform.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
-            assert again.status_code == 204
-            latest = await phone.get(f"{service}/passes/{type_}/{serial}")
+            unchanged = await platform.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
+            assert unchanged.status_code == 204
+            latest = await phone.get(f"{service}/passes/{pass_type}/{serial}")
             assert pass_in(latest)["eventTicket"]["primaryFields"][0]["value"] == "New name"
             (message,) = pass_in(latest)["eventTicket"]["backFields"]
             lines = message["value"].splitlines()
@@ -109,9 +116,11 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
                 "%@",
             )
             conditional_headers = {"if-modified-since": latest.headers["last-modified"]}
-            fresh = await phone.get(f"{service}/passes/{type_}/{serial}", headers=conditional_headers)
-            assert fresh.status_code == 304
-            assert (await stranger.get(f"{service}/passes/{type_}/{serial}")).status_code == 401
+            not_modified = await phone.get(
+                f"{service}/passes/{pass_type}/{serial}", headers=conditional_headers
+            )
+            assert not_modified.status_code == 304
+            assert (await stranger.get(f"{service}/passes/{pass_type}/{serial}")).status_code == 401
 
             await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
 
@@ -119,8 +128,8 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
                 return len(pushes) == 3  # the dead token gets no second push
 
             await eventually(live_phone_notified_again)
-            void = pass_in(await phone.get(f"{service}/passes/{type_}/{serial}"))
-            assert (void["voided"], "barcodes" in void) == (True, False)
+            voided_pass = pass_in(await phone.get(f"{service}/passes/{pass_type}/{serial}"))
+            assert (voided_pass["voided"], "barcodes" in voided_pass) == (True, False)
             assert (await phone.delete(f"{path}/{serial}")).status_code == 200
             assert (await phone.get(path)).status_code == 204
 
@@ -156,8 +165,8 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating_
         await eventually(void)
         assert "barcode" not in google_server.objects[ticket["id"]]
         google_server.is_down = True
-        other = (await platform.register(event, person("Bob"))).json()["link"]
-        location = (await platform.public.get(f"/r/{other}/google-wallet/2")).headers["location"]
+        bob_link = (await platform.register(event, person("Bob"))).json()["link"]
+        location = (await platform.public.get(f"/r/{bob_link}/google-wallet/2")).headers["location"]
         token = location.removeprefix(SAVE_URL)
         assert len(token) <= GOOGLE_TOKEN_MAX_CHARS, "the fallback link with the whole pass must fit"
 
@@ -195,9 +204,9 @@ async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating_s
         running_platform(updating_settings("http://127.0.0.1:9", url)) as platform,
     ):
         event = await platform.open_event(**MUSEUM)
-        for seat, name in enumerate(("Ada", "Bob"), 1):
-            link = (await platform.register(event, visit(name, f"entry/{seat}"))).json()["link"]
-            await platform.public.get(f"/r/{link}/google-wallet/{seat}")
+        for number, name in enumerate(("Ada", "Bob"), 1):
+            link = (await platform.register(event, visit(name, f"entry/{number}"))).json()["link"]
+            await platform.public.get(f"/r/{link}/google-wallet/{number}")
 
         def starts():
             classes = (

@@ -1,4 +1,8 @@
-"""The port `Access`: API keys, of which only a hash is stored."""
+"""Conformance tests for `Access`, the store of hashed API keys.
+
+The `access` fixture runs a test against every implementation, and `lasting_access` against the persistent
+ones.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Tests that arbitrary log records, as a third-party client might write them, never halt a partition.
+"""Tests that arbitrary log records, as a third-party client might write them, never halt a log partition.
 
-Replaying the log afterwards must give the same ledger rows.
+The processor must decide every record: accept it, refuse it, or quarantine it (set it aside after an error).
+It stores the outcomes in the ledger, and replaying the log must give the same ledger rows. `rules` is a
+version of the business rules.
 """
 
 from __future__ import annotations
@@ -72,7 +74,7 @@ class SampleLog:
         return [encode_command(envelope) for envelope, _ in self.partition.log]
 
     def command(self, kind: str, number: int = 0) -> dict[str, Any]:
-        """A valid command as JSON."""
+        """Return a valid command of this kind as parsed JSON."""
         body: Any = BODIES[kind]
         if hasattr(body, "registration"):
             body = replace(body, registration=self.registration)
@@ -87,7 +89,7 @@ class SampleLog:
         return value
 
     def envelope(self, body: Command, name: str, event: str | None = None) -> Envelope:
-        """An organizer's command."""
+        """Wrap an organizer's command in an envelope whose command id is derived from `name`."""
         event_id = "" if isinstance(body, commands.CreateEvent | commands.AdoptRules) else event or self.event
         now_ms = self.partition.now_ms
         return Envelope(command_id([name]), ORGANIZER, event_id, body, Actor.ORGANIZER, now_ms, "f")
@@ -133,7 +135,7 @@ PRESERVED_KEYS = frozenset(
 
 
 def with_value(value: Any, path: Sequence[Any], new: Any) -> Any:
-    """A command with another value in one place."""
+    """Return a copy of a JSON document with `new` at `path`."""
     changed = json.loads(json.dumps(value))
     inner = changed
     for key in path[:-1]:
@@ -202,15 +204,15 @@ def short_reads() -> Iterator[None]:
 def test_records_with_arbitrary_field_values_are_decided(
     open_ledger: Opener, rules: int, data: st.DataObject
 ):
-    scene = SampleLog(rules)
-    values = scene.values
+    sample_log = SampleLog(rules)
+    values = sample_log.values
     for number in range(data.draw(st.integers(1, 4))):
-        command = scene.command(data.draw(st.sampled_from(sorted(KINDS))), number)
+        command = sample_log.command(data.draw(st.sampled_from(sorted(KINDS))), number)
         for _ in range(data.draw(st.integers(1, 3))):
             path = data.draw(st.sampled_from(list(paths_of(command))))
             command = with_value(command, path, data.draw(anything))
         values.append(json.dumps(command).encode())
-    values += scene.final_records()
+    values += sample_log.final_records()
 
     async def check(directory: Path) -> None:
         clock = ManualClock()
@@ -228,6 +230,7 @@ def test_records_with_arbitrary_field_values_are_decided(
 
 
 NUMBERS = (0, -1, 2**31, 10**13, 253_402_300_799_999, 253_402_300_800_000, 2**48, 2**53 - 1, 1 - 2**53)
+"""Boundary integers. 253_402_300_799_999 is the last millisecond of the year 9999."""
 
 
 @pytest.mark.parametrize("rules", sorted(RULES))
@@ -236,16 +239,16 @@ async def test_extreme_values_in_all_fields_are_decided(
     open_ledger: Opener, tmp_path: Path, rules: int, kinds: type, values: tuple[Any, ...]
 ):
     """An extreme value may move log time, so a `CorrectTime` command follows, as the ticker would send it."""
-    scene = SampleLog(rules)
-    records = scene.values
+    sample_log = SampleLog(rules)
+    records = sample_log.values
     for number, value in enumerate(values):
         for kind in sorted(KINDS.keys() - {"adopt_rules"}):
-            records.append(json.dumps(with_all(scene.command(kind, number), kinds, value)).encode())
+            records.append(json.dumps(with_all(sample_log.command(kind, number), kinds, value)).encode())
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
-        correction = encode_command(scene.envelope(commands.CorrectTime(clock.ms), "right"))
-        await decide(ledger, clock, [*records, correction, *scene.final_records()])
+        correction = encode_command(sample_log.envelope(commands.CorrectTime(clock.ms), "right"))
+        await decide(ledger, clock, [*records, correction, *sample_log.final_records()])
         decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
         assert decision is not None
         assert decision.outcome is Outcome.ACCEPTED, decision.detail
@@ -273,9 +276,9 @@ async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger
         )
         with pytest.raises(Rejected, match="record 1 is decided already"):
             await skip_record(log, ledger, 0, 1, "")
-        late = Replay()
-        late.log = log.identity
-        [outcome] = await late.decide(await log.read(0, 0, 1, 0))
+        stale_owner = Replay()
+        stale_owner.log = log.identity
+        [outcome] = await stale_owner.decide(await log.read(0, 0, 1, 0))
         with pytest.raises(Fenced):
             await ledger.commit(replace(outcome.changes, term=head.term))
         for offset in range(2, len(values)):
@@ -295,12 +298,14 @@ async def test_oversized_person_id_does_not_halt_the_partition(
     open_ledger: Opener, tmp_path: Path, rules: int
 ):
     """PostgreSQL cannot index 6,000 letters. The newest rules refuse them; older ones may quarantine."""
-    scene = SampleLog(rules)
-    record = json.dumps(with_value(scene.command("register"), ("body", "person"), letters(6_000))).encode()
+    sample_log = SampleLog(rules)
+    record = json.dumps(
+        with_value(sample_log.command("register"), ("body", "person"), letters(6_000))
+    ).encode()
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
-        await decide(ledger, clock, [*scene.values, record, *scene.final_records()])
+        await decide(ledger, clock, [*sample_log.values, record, *sample_log.final_records()])
         decision, _ = await ledger.decision(command_id(["register/0"])) or (None, None)
         assert decision is not None
         if rules == NEWEST_RULES:

@@ -1,7 +1,12 @@
-"""Conformance tests for `Deliveries` and `ActionExecutor`: attempts, rate limits and admin actions.
+"""Conformance tests for `Deliveries` and `ActionExecutor`: delivery attempts, rate limits and admin actions.
 
 A notice is a queued mail or webhook, which a worker claims under a lease. A target is a webhook endpoint or a
-mail server, with its circuit breaker. A held notice waits for an operator to release or drop it.
+mail server, with its circuit breaker. A held notice waits for an operator to release or drop it. An admin
+action is a queued instruction, such as "send again", and `Wanted` is a search filter.
+
+`mail(seq)` and `hook(seq)` build numbered notices, and `plan` stores them. `result(claim, status, at_ms,
+next_ms, outcome)` describes an attempt that took 20 ms and has the detail "said so". Without an outcome, the
+notice was requeued untried.
 """
 
 from __future__ import annotations
@@ -95,16 +100,16 @@ async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
 
 
 async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: AdapterUnderTest[WholeNotices]):
-    people = [
+    message_mails = [
         replace(mail(7), id=f"ntc_{name}", partition=MESSAGE_PARTITION, recipient=name) for name in "abc"
     ]
     action = AdminAction(AdminActionKind.MESSAGE, "org", created_ms=100, seq=1)
-    await deliveries.adapter.carry_out(action, Progress(), 100, [*people, people[0]])
+    await deliveries.adapter.carry_out(action, Progress(), 100, [*message_mails, message_mails[0]])
     await plan(deliveries.adapter, mail(1))
     claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
     await deliveries.adapter.finish([result(claimed[0], NoticeStatus.ACCEPTED)])
-    counted = await deliveries.adapter.statuses(MESSAGE_PARTITION, 7)
-    assert counted == {NoticeStatus.ACCEPTED: 1, NoticeStatus.ATTEMPTING: 1, NoticeStatus.PENDING: 1}
+    counts = await deliveries.adapter.statuses(MESSAGE_PARTITION, 7)
+    assert counts == {NoticeStatus.ACCEPTED: 1, NoticeStatus.ATTEMPTING: 1, NoticeStatus.PENDING: 1}
     assert await deliveries.adapter.statuses(0, 1) == {NoticeStatus.PENDING: 1}
     assert await deliveries.adapter.statuses(0, 7) == {}
 
@@ -127,30 +132,35 @@ async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
     deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(deliveries.adapter, mail(1), hook(2))
-    first, other = await claim(deliveries.adapter)
-    hold = ConcurrencyLimits(ConcurrencyLimit(100), {"ep_1": ConcurrencyLimit(100, hold=True)})
-    (retry,) = await claim(deliveries.adapter, 1_000 + LEASE_MS, hold)
+    mail_claim, webhook_claim = await claim(deliveries.adapter)
+    holding_limits = ConcurrencyLimits(ConcurrencyLimit(100), {"ep_1": ConcurrencyLimit(100, hold=True)})
+    (retry,) = await claim(deliveries.adapter, 1_000 + LEASE_MS, holding_limits)
     assert (retry.notice.id, retry.attempt) == (mail(1).id, 2)
     assert (
-        await deliveries.adapter.finish([result(first, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]) == 0
+        await deliveries.adapter.finish([result(mail_claim, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)])
+        == 0
     )
     (row,) = await deliveries.adapter.attempts(mail(1).id)
     assert (row.number, row.started_ms, row.outcome, row.detail) == (1, 1_000, "unknown", LEASE_LOST)
     (held,) = await deliveries.adapter.search(Wanted(held=True), None, 5)
     assert (held.notice.id, held.detail, held.held) == (hook(2).id, HELD_UNKNOWN, True)
     assert (
-        await deliveries.adapter.finish([result(other, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]) == 0
+        await deliveries.adapter.finish(
+            [result(webhook_claim, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]
+        )
+        == 0
     )
 
 
 async def test_unknown_attempts_stay_searchable_after_a_successful_retry(
     deliveries: AdapterUnderTest[WholeNotices],
 ):
+    """Notice 2 reports an unknown outcome, and the leases of notices 3 and 4 expire."""
     await plan(deliveries.adapter, mail(1), mail(2), hook(3), hook(4))
     assert await deliveries.adapter.unknown_attempts() == 0
-    lost = await claim(deliveries.adapter)
-    await deliveries.adapter.finish([result(lost[0], NoticeStatus.ACCEPTED, 1_010, None, Sent.ACCEPTED)])
-    await deliveries.adapter.finish([result(lost[1], NoticeStatus.UNKNOWN, 1_010, 2_000, Sent.UNKNOWN)])
+    claims = await claim(deliveries.adapter)
+    await deliveries.adapter.finish([result(claims[0], NoticeStatus.ACCEPTED, 1_010, None, Sent.ACCEPTED)])
+    await deliveries.adapter.finish([result(claims[1], NoticeStatus.UNKNOWN, 1_010, 2_000, Sent.UNKNOWN)])
     assert await claim_and_finish(deliveries.adapter, now_ms=1_000 + LEASE_MS) == [2, 3, 4]
     assert (await deliveries.adapter.counts())[NoticeStatus.ACCEPTED] == 4
     assert await deliveries.adapter.unknown_attempts() == 3
@@ -373,27 +383,27 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
             for lease, status in zip(claimed, statuses, strict=True)
         ]
     )
-    dead = AdminAction(
+    replay_dead = AdminAction(
         AdminActionKind.REPLAY,
         "org",
         created_ms=2_000,
         wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})),
         seq=1,
     )
-    assert await deliveries.adapter.carry_out(dead, Progress(), 2_000) == Progress(1)
+    assert await deliveries.adapter.carry_out(replay_dead, Progress(), 2_000) == Progress(1)
     (retry,) = await claim(deliveries.adapter, 2_000)
     assert (retry.notice, retry.attempt) == (hook(1), 1)
     await deliveries.adapter.finish([result(retry, NoticeStatus.ACCEPTED, 2_000, None, Sent.ACCEPTED)])
     assert [row.number for row in await deliveries.adapter.attempts(hook(1).id)] == [1, 2]
-    everything = AdminAction(
+    replay_all = AdminAction(
         AdminActionKind.REPLAY, "org", created_ms=3_000, wanted=Wanted(since_ms=0), seq=2
     )
-    await deliveries.adapter.carry_out(everything, Progress(1), 3_000)
+    await deliveries.adapter.carry_out(replay_all, Progress(1), 3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [1, 2]
-    others = AdminAction(
+    foreign_replay = AdminAction(
         AdminActionKind.REPLAY, "another", created_ms=4_000, wanted=Wanted(organizer="org"), seq=3
     )
-    await deliveries.adapter.carry_out(others, Progress(2), 4_000)
+    await deliveries.adapter.carry_out(foreign_replay, Progress(2), 4_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=4_000) == []
     suppressed = frozenset({NoticeStatus.SUPPRESSED})
     await deliveries.adapter.carry_out(
@@ -566,8 +576,8 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Ad
     Times that were written with the correct clock do not change.
     """
     store, now_ms, day_ms = deliveries.adapter, 1_000, 86_400_000
-    later = replace(mail(5, 2 * day_ms), partition=FOLLOW_UPS)  # a reminder, which is to be sent then
-    await plan(store, mail(1, day_ms), mail(2, day_ms), mail(3, 0), mail(4, day_ms), later)
+    reminder = replace(mail(5, 2 * day_ms), partition=FOLLOW_UPS)  # rightly scheduled in the future
+    await plan(store, mail(1, day_ms), mail(2, day_ms), mail(3, 0), mail(4, day_ms), reminder)
     (old,) = await claim(store, 900)
     await store.finish([result(old, NoticeStatus.PENDING, 900, 5_000, Sent.NOT_SENT)])
     first, second, third = await store.claim(day_ms, 3, LEASE_MS, AMPLE_LIMITS)

@@ -1,4 +1,9 @@
-"""The port `Documents`: encrypted records of organizers."""
+"""Conformance tests for `Documents`, the store of organizers' encrypted records, such as notes and jobs.
+
+A document is identified by (organizer, kind, id). `about` names its subject, and `due_ms` schedules
+background work on it. A `due_ms` or `expires_ms` of 0 means never. The trailing 9 or 1 in a call is a limit
+on the number of documents.
+"""
 
 from dataclasses import replace
 
@@ -24,7 +29,7 @@ JOB = Document("acme", "job", "n1", b"job", created_ms=15, due_ms=5)
 
 @pytest.fixture
 async def filled(documents):
-    """A store with all of the above."""
+    """Return a store that contains the five sample documents."""
     assert await documents.adapter.add([FIRST, SECOND, THIRD, OTHER, JOB]) == [True] * 5
     return documents.adapter
 

@@ -1,4 +1,8 @@
-"""Tests that all ledger adapters have the same rows and query results after the same random log."""
+"""Tests that all ledger adapters have the same rows and query results after the same random command log.
+
+The ledger is the database of events, registrations and command outcomes. Hypothesis generates the log, and
+SQLite and PostgreSQL are compared with the in-memory ledger under varying batch and cache sizes.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ def random_partition(random: Random, length: int) -> Partition:
 
 
 async def replay(ledger: WholeLedger, batches: list[list[LogRecord]], events_cached: int) -> None:
-    """Decide a log into a ledger in these batches, or smaller ones where a change of an event forces it."""
+    """Process the batches and commit the results. A command that changes an event starts a new batch."""
     head = await ledger.take_over(0, TERM, "me", LOG)
     state = PartitionState(0, next_offset=head.next_offset, next_seq=head.next_seq)
     for batch in batches:
@@ -136,7 +140,7 @@ def test_ledger_matches_memory_ledger_for_any_log_and_batching(
             await replay(memory, in_batches(partition.log, [1_000]), limits.EVENTS_CACHED)
             await replay(other, in_batches(partition.log, sizes), events_cached)
             assert await rows(other) == await rows(memory)
-            clock.ms *= 2  # how long a hold still lasts by the ledger's clock depends on the batches
+            clock.ms *= 2  # skip past all hold expiries, whose exact times depend on the batching
             for due_ms in (partition.now_ms, 10**15):
                 assert await other.due(0, due_ms, 5) == await memory.due(0, due_ms, 5)
             results, expected = (

@@ -1,6 +1,8 @@
-"""Conformance tests for `Feed`, which broadcasts committed facts, and `Replies`, which returns decisions.
+"""Conformance tests for the two channels on which the processing service reports its results.
 
-Both deliver in order, on a best-effort basis, and never block the sender.
+`Feed` broadcasts facts (committed changes, numbered per log partition) with `publish(partition, facts,
+next_offset)`. `Replies` returns a command's outcome to the process that submitted it. Both deliver in order,
+on a best-effort basis, and never block the sender.
 """
 
 from __future__ import annotations
@@ -26,6 +28,7 @@ async def test_subscriber_receives_only_batches_published_after_subscribing(feed
 
 
 async def test_the_batches_of_a_partition_come_in_order(feed: Feed):
+    """Every third batch is empty, and the others have three facts each."""
     batches = feed.subscribe()
     for number in range(50):
         await feed.publish(0, [fact(3 * number + index) for index in (1, 2, 3)] if number % 3 else [], number)

@@ -1,6 +1,9 @@
-"""Conformance tests for `JournalStore`, which holds the accounting rows derived from the ledger's facts.
+"""Conformance tests for `JournalStore`, which holds accounting rows derived from facts (changes in the
+ledger).
 
-A cursor per partition marks the last fact that was processed.
+A row is a `Charge` (an amount owed) or an `Entry` (money that moves between "pots", here from outside to a
+ticket's price). A cursor per log partition marks the last processed fact, and `append` advances it by
+compare-and-swap. "States" are opaque bytes that are saved with the rows, by event or registration id.
 """
 
 import asyncio
@@ -82,6 +85,7 @@ CURSORS = {0: Cursor(seq=3, mark="c"), 1: Cursor(seq=7, mark="g")}
 
 @pytest.fixture
 async def filled(journal_store):
+    """Return a store that contains the five sample rows, in two partitions."""
     store = journal_store.adapter
     first = JournalBatch([CHARGED, PAID, FOREIGN, PAID_FOR], {"evt_1": b"\x00terms", "reg_9": b"account"})
     assert await store.append(0, Cursor(), CURSORS[0], first)
@@ -120,15 +124,18 @@ async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocati
 
 
 async def test_totals_reflect_appended_rows_and_resets(filled):
-    """The month filter applies only to money received and returned, not to the amount due."""
+    """There are three payments of 5, two of them in January, against a charge of 2**40.
+
+    The month filter applies only to money received and returned, not to the amount due.
+    """
     assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([replace(PAID, seq=4)]))
-    elsewhere = {("evt_2", "EUR"): Totals(due_minor=2**40)}
+    second_event_totals = {("evt_2", "EUR"): Totals(due_minor=2**40)}
     for month, received_minor in (("", 15), ("2031-01", 10), ("2031-03", 0)):
-        expected = {("evt_1", "EUR"): Totals(received_minor, due_minor=2**40 - 15)} | elsewhere
+        expected = {("evt_1", "EUR"): Totals(received_minor, due_minor=2**40 - 15)} | second_event_totals
         assert await filled.totals(MonthFilter("acme", month=month)) == expected
-    assert await filled.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == elsewhere
+    assert await filled.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == second_event_totals
     assert await filled.reset(0, Cursor(seq=4, mark="d"))
-    assert await filled.totals(MonthFilter("acme")) == elsewhere
+    assert await filled.totals(MonthFilter("acme")) == second_event_totals
 
 
 async def test_registrations_of_an_order_include_those_it_paid_for(filled):
@@ -161,11 +168,14 @@ async def test_only_one_concurrent_journal_append_succeeds(journal_store):
 
 
 async def test_large_batch_replaces_and_deletes_states(filled):
-    many = {f"reg_{number}0": b"new" for number in range(120)}
+    """A state of None is deleted. The organizer has four rows before the 120 new ones."""
+    new_states = {f"reg_{number}0": b"new" for number in range(120)}
     rows = [replace(CHARGED, seq=4, index=index) for index in range(120)]
-    batch = JournalBatch(rows, many | {"evt_1": b"changed", "reg_9": None, "reg_8": None})
+    batch = JournalBatch(rows, new_states | {"evt_1": b"changed", "reg_9": None, "reg_8": None})
     assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), batch)
-    assert await filled.states(0, [*many, "evt_1", "evt_2", "reg_9"]) == many | {"evt_1": b"changed"}
+    assert await filled.states(0, [*new_states, "evt_1", "evt_2", "reg_9"]) == new_states | {
+        "evt_1": b"changed"
+    }
     assert await filled.states(0, []) == {}
     assert len(await filled.rows(ACME, None, 500)) == 124
 

@@ -1,7 +1,13 @@
-"""Conformance tests for `Ledger`, which stores the decisions about commands and the resulting facts.
+"""Conformance tests for `Ledger`, the database of events, registrations, decisions and facts.
 
-A partition's owner commits each batch in one transaction, fenced by its term (an increasing ownership
-number). Constraints reject faulty batches. The head is the partition's position in the command log.
+A decision is the outcome of one command in the log, and facts are the numbered changes that it caused. The
+owner of a log partition commits each batch in one transaction, fenced by its term (an increasing ownership
+number). Constraints reject faulty batches. The head is the partition's position in the log.
+
+`gateway` returns a test owner of partition 0: `decide` processes and commits commands, `prepare` omits the
+commit, and `create` creates and opens an event (two commands, two facts). `event_spec(n)` has one pool (a
+shared capacity) of `n` seats. `AdoptRules` enables a version of the business rules. A hold is a reservation
+with a deadline, a draw is a ticket lottery, and `due` lists the timers that have expired.
 """
 
 from __future__ import annotations
@@ -134,13 +140,13 @@ async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnd
 
 
 async def test_writes_under_an_older_term_are_fenced(ledger: AdapterUnderTest[WholeLedger]):
-    old = await gateway(ledger.adapter)
-    event = await old.create()
-    late = await old.prepare(old.register(event))
+    old_owner = await gateway(ledger.adapter)
+    event = await old_owner.create()
+    stale_batch = await old_owner.prepare(old_owner.register(event))
     await ledger.adapter.take_over(0, Term(epoch=1, revision=2), "you", LOG)
     before = await rows(ledger.adapter)
     with pytest.raises(Fenced):
-        await ledger.adapter.commit(late)
+        await ledger.adapter.commit(stale_batch)
     with pytest.raises(Fenced):
         await ledger.adapter.relayed(0, TERM, 1)
     assert await rows(ledger.adapter) == before
@@ -180,7 +186,10 @@ async def test_batch_that_oversells_a_pool_is_rejected(ledger: AdapterUnderTest[
 
 
 async def test_lowering_capacity_keeps_taken_seats(ledger: AdapterUnderTest[WholeLedger]):
-    """Rows are (capacity, taken, ceiling). The ceiling falls with each freed seat, down to the capacity."""
+    """Rows are (capacity, taken, ceiling), where the ceiling is the enforced limit on taken seats.
+
+    After the capacity is lowered, the ceiling falls with each freed seat until it equals the capacity.
+    """
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(5))
     registrations = [await owner.create_registration(event) for _ in range(4)]
@@ -468,7 +477,7 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Adapt
 
 
 async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnderTest[WholeLedger]):
-    """Waitlisted tickets count as unpaid; cancelled tickets do not."""
+    """An order's origin is the buyer's network and mailbox. Cancelled tickets do not count as unpaid."""
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(11)))
     spec = event_spec(2, categories=(category("std", price_minor=100),), waitlist=Waitlist(5))
@@ -529,7 +538,12 @@ async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[Whol
 async def test_draw_resumes_from_the_ledger_after_each_takeover(
     ledger: AdapterUnderTest[WholeLedger], monkeypatch: pytest.MonkeyPatch
 ):
-    """The entry list keeps entries that were withdrawn after closing or are already drawn."""
+    """Six of seven entries are verified.
+
+    One is withdrawn after closing, one wins, and four are waitlisted.
+
+    The entry list keeps all six throughout.
+    """
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
@@ -630,7 +644,7 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
     stored = loaded.registrations[cancelled.id]
     assert stored is not None and stored.status is RegistrationStatus.CANCELLED
     assert loaded.registrations["reg_none"] is None
-    assert loaded.registrations[registration.id] == registration  # it came with its seat
+    assert loaded.registrations[registration.id] == registration  # loaded as the owner of ticket 2
     assert loaded.people == {
         (event, "anna"): Person(registrations=1, seats=2),
         (event, "nobody"): Person(),
@@ -679,6 +693,7 @@ async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[Whole
 
 
 async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[WholeLedger]):
+    """The relayed position is the number of the last fact that was published to subscribers."""
     owner = await gateway(ledger.adapter)
     await owner.create()
     for seq, expected in ((2, 2), (1, 2)):
@@ -690,6 +705,7 @@ async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[WholeLe
 async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
     ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
+    """`times(partition, offset, seq)` returns when a command was committed and when a fact was published."""
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     clock.ms += 1_000
@@ -724,7 +740,7 @@ async def test_hold_is_due_only_after_its_full_duration_since_commit(
 ):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
-    clock.ms = owner.now_ms + 30_000  # decided half a minute after it was asked for
+    clock.ms = owner.now_ms + 30_000  # the commit happens 30 s after the request
     held = await owner.create_registration(event)
     deadline = owner.now_ms + 60_000
     assert held.hold_deadline_ms == deadline
@@ -743,6 +759,7 @@ async def test_hold_is_due_only_after_its_full_duration_since_commit(
 async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
     ledger: AdapterUnderTest[WholeLedger],
 ):
+    """`holds_after` finds the holds whose deadlines need correcting after a clock ran a day ahead."""
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
     await owner.create_registration(event)
@@ -828,6 +845,7 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
     ledger: AdapterUnderTest[WholeLedger],
 ):
+    """`reminders` are hours before the start. The event is later postponed by two hours."""
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(Since.REMINDERS)))
     event = await owner.create(event_spec(slug="a", reminders=(48, 1)))
@@ -836,32 +854,32 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     cancelled = await owner.create(event_spec(slug="d"))
     await owner.decide(owner.envelope(CancelEvent(), cancelled))
     starts_ms = event_spec().starts_ms()
-    two_days_ms, hour_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
-    due = [Due("org_1", event, "", hold_number=0, due_ms=two_days_ms, remind=True)]
-    assert await ledger.adapter.due(0, two_days_ms, 10) == []
-    assert await ledger.adapter.due(0, two_days_ms + 1, 10) == due
+    first_reminder_ms, second_reminder_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
+    due = [Due("org_1", event, "", hold_number=0, due_ms=first_reminder_ms, remind=True)]
+    assert await ledger.adapter.due(0, first_reminder_ms, 10) == []
+    assert await ledger.adapter.due(0, first_reminder_ms + 1, 10) == due
     assert await ledger.adapter.due(0, starts_ms - 1, 10) == due
     assert await ledger.adapter.due(0, starts_ms - 1, 10, reminders=False) == []
     assert await ledger.adapter.due(0, starts_ms, 10) == []
-    assert await ledger.adapter.due(1, two_days_ms + 1, 10) == []
-    owner.now_ms = two_days_ms + 5
+    assert await ledger.adapter.due(1, first_reminder_ms + 1, 10) == []
+    owner.now_ms = first_reminder_ms + 5
     changes = await owner.decide(owner.envelope(Remind(), event))
     assert [numbered.fact.kind for numbered in changes.facts] == [FactKind.EVENT_REMINDED]
     view = await ledger.adapter.event(event)
-    assert view is not None and view.event.reminded_ms == two_days_ms + 5
-    assert await ledger.adapter.due(0, hour_ms, 10) == []
-    assert await ledger.adapter.due(0, hour_ms + 1, 10) == [
-        Due("org_1", event, "", hold_number=0, due_ms=hour_ms, remind=True)
+    assert view is not None and view.event.reminded_ms == first_reminder_ms + 5
+    assert await ledger.adapter.due(0, second_reminder_ms, 10) == []
+    assert await ledger.adapter.due(0, second_reminder_ms + 1, 10) == [
+        Due("org_1", event, "", hold_number=0, due_ms=second_reminder_ms, remind=True)
     ]
     later = event_spec(slug="a", starts_local="2027-05-01T12:00", reminders=(1,))
     await owner.decide(owner.envelope(ChangeEvent(later, view.event.version), event))
-    assert await ledger.adapter.due(0, hour_ms + 1, 10) == []
-    hours_ms = hour_ms + 2 * 3_600_000
-    assert await ledger.adapter.due(0, hours_ms + 1, 10) == [
-        Due("org_1", event, "", hold_number=0, due_ms=hours_ms, remind=True)
+    assert await ledger.adapter.due(0, second_reminder_ms + 1, 10) == []
+    moved_reminder_ms = second_reminder_ms + 2 * 3_600_000
+    assert await ledger.adapter.due(0, moved_reminder_ms + 1, 10) == [
+        Due("org_1", event, "", hold_number=0, due_ms=moved_reminder_ms, remind=True)
     ]
     state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
-    assert state is not None and state.event.reminded_ms == two_days_ms + 5
+    assert state is not None and state.event.reminded_ms == first_reminder_ms + 5
     await owner.decide(owner.envelope(AdoptRules(Fix.ANNOUNCED_CHANGES.since)))
     moved = await owner.decide(
         owner.envelope(ChangeEvent(event_spec(slug="a"), state.event.version, "Sorry"), event)
@@ -871,17 +889,18 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
 
 
 async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: AdapterUnderTest[WholeLedger]):
+    """Each command's personal data has its own encryption key, which an erasure must find."""
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(2))
     other = await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
     (registration,) = (await owner.decide(first)).registrations
     payloads = [dummy_payload(f"cmd_{number}") for number in range(3)]
-    full = owner.register(event, "anna", "std", "std", "std")
+    refused = owner.register(event, "anna", "std", "std", "std")
     await owner.decide(
         first,
         owner.envelope(ChangeAnswers(registration.id, "anna", payloads[0], form_version=1), event),
-        full,
+        refused,
         owner.envelope(Transfer(registration.id, "berta", payloads[1]), event),
         owner.register(event, "carla"),
         owner.register(other, "anna"),
@@ -891,7 +910,7 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Adap
     )
     offset = owner.state.next_offset
     await owner.decide(owner.register(event, "anna"))
-    expected = [first.box.key_id, payloads[0].key_id, full.box.key_id, payloads[2].key_id]  # type: ignore[union-attr]  # they have boxes
+    expected = [first.box.key_id, payloads[0].key_id, refused.box.key_id, payloads[2].key_id]  # type: ignore[union-attr]  # both have payloads
     assert await ledger.adapter.keys_of(event, "anna", offset) == expected
     assert await ledger.adapter.keys_of(event, "anna", offset - 1) == expected[:3]
     assert await ledger.adapter.keys_of(event, "berta", offset) == [payloads[1].key_id]
@@ -901,6 +920,7 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Adap
 async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
     ledger: AdapterUnderTest[WholeLedger],
 ):
+    """Offsets 0 to 2 create the event and sell its only seat, so the encryption keys at 3 to 6 are unused."""
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
     accepted = owner.register(event)
@@ -929,6 +949,7 @@ async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTes
 
 
 async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[WholeLedger]):
+    """Each partition gets 17 commands: two for the event, and 15 registrations for its 10 seats."""
     owners = [await gateway(ledger.adapter, partition) for partition in range(4)]
 
     async def work(owner: CommandGateway) -> str:
@@ -996,11 +1017,11 @@ async def test_committed_batches_survive_a_reopening(lasting_ledger: AdapterUnde
 async def test_takeover_by_another_process_fences_the_first(lasting_ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(lasting_ledger.adapter)
     event = await owner.create()
-    late = await owner.prepare(owner.register(event))
+    stale_batch = await owner.prepare(owner.register(event))
     successor = await lasting_ledger.another()
     await gateway(successor, term=Term(epoch=1, revision=2), owner="you")
     with pytest.raises(Fenced):
-        await lasting_ledger.adapter.commit(late)
+        await lasting_ledger.adapter.commit(stale_batch)
     assert await rows(successor, "registrations") == []
 
 

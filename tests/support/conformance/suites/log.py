@@ -1,6 +1,8 @@
 """Conformance tests for `Log`, the partitioned, append-only log of commands.
 
-Offsets have no gaps, and records are durable before they are acknowledged or read.
+Offsets have no gaps, and records are durable before they are acknowledged or read. The `log` fixture provides
+each implementation with two partitions, and `lasting_log` only the persistent ones. The arguments of `read`
+are the partition, the offset, the maximum count and the seconds to wait.
 """
 
 from __future__ import annotations

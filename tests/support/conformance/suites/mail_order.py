@@ -1,6 +1,8 @@
 """Tests that notice stores hand out the mails about one purchase in chronological order.
 
-Also covers the mail budget (a sending quota) and bounces. A notice is a queued mail or webhook.
+A notice is a queued mail or webhook. `plan` stores notices, `claim(now_ms, limit, lease_ms)` leases those
+that are due, and `finish` records the results. A `thread` orders a mail together with those of a given
+registration. The later tests cover the mail budget (a sending quota) and bounces.
 """
 
 from __future__ import annotations
@@ -29,6 +31,7 @@ async def claimed_at(store: Notices, now_ms: int, limit: int = 10) -> list[Notic
 
 
 async def sent_in_rounds(store: Notices, now_ms: int) -> list[list[Notice]]:
+    """Claim and send until nothing is due, and return the notices of each claim."""
     rounds = []
     while claims := await store.claim(now_ms, 10, LEASE_MS):
         rounds.append([claim.notice for claim in claims])
@@ -58,6 +61,7 @@ async def test_concurrent_dispatchers_claim_only_the_first_mail_of_an_order(
 
 
 async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: AdapterUnderTest[Notices]):
+    """At time 600, the retry is exactly `MAIL_ORDER_WAIT_MS` away, so the second mail still waits."""
     await plan(notices.adapter, notice(1), notice(2))
     (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
     await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 600)])
@@ -123,13 +127,17 @@ async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices
 async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     deliveries: AdapterUnderTest[WholeNotices],
 ):
-    """Announcements do not overtake each other. Resuming makes all mails due, in their original order."""
+    """Each recipient has three mails: one that the budget defers, a waitlist offer, and a message.
+
+    The deferred mail is an announcement for all but the last recipient, so only that recipient's offer waits.
+    Messages are announcements, which do not overtake each other. Resuming sends the rest in order.
+    """
     store, kinds = deliveries.adapter, [*ANNOUNCEMENTS, "held"]
-    first, offers, last = (
+    deferred, offers, messages = (
         [replace(notice(10 * turn + seq, kind), kind=later or kind) for seq, kind in enumerate(kinds, 1)]
         for turn, later in enumerate(("", "promoted", "message"))
     )
-    await plan(store, *first, *offers, *last)
+    await plan(store, *deferred, *offers, *messages)
     claims = await store.claim(200, 10, LEASE_MS)
     await store.finish(
         [
@@ -146,10 +154,10 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     )
     assert await sent_in_rounds(store, 600) == [offers[:-1]]
     assert await store.over_budget("email") == len(kinds)
-    assert await store.pending_details("email", "org") == {OVER_BUDGET: len(kinds), "": len(last) + 1}
+    assert await store.pending_details("email", "org") == {OVER_BUDGET: len(kinds), "": len(messages) + 1}
     assert await store.pending_details("email", "other") == {}
     await store.resume("email", 700)
-    assert await sent_in_rounds(store, 700) == [first, [offers[-1], *last[:-1]], last[-1:]]
+    assert await sent_in_rounds(store, 700) == [deferred, [offers[-1], *messages[:-1]], messages[-1:]]
 
 
 async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: AdapterUnderTest[WholeNotices]):

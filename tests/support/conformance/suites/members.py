@@ -1,4 +1,7 @@
-"""The port `Members`: who may use the console, their sign-in links and their sessions."""
+"""Conformance tests for `Members`, the store of console users, their sign-in links and their sessions.
+
+A member's `address` is a hash of the e-mail address, and `sealed` is the encrypted profile.
+"""
 
 import pytest
 
@@ -23,7 +26,7 @@ async def test_saved_members_are_found_by_id_organizer_and_address(members):
     assert await store.by_address("a1") == [ADA, ADA_ELSEWHERE]
     await store.save(Member("mem_2", "acme", Role.MANAGER, created_ms=2))
     assert (await store.member("mem_2")).role is Role.MANAGER
-    assert await store.by_address("") == [], "members without an address have none in common"
+    assert await store.by_address("") == [], "an empty address must match no member"
 
 
 async def test_a_sign_in_link_works_once(members):

@@ -94,16 +94,16 @@ class RandomOperations:
         await self.call_all(lambda store: store.record(0, seq - 1, seq, Planned(planned, erased=erased)))
 
     def _notice(self) -> Notice:
-        hook = self.random.random() < 0.6
-        recipient = self.random.choice(HOOKS if hook else PEOPLE)
-        channel = "webhook" if hook else "email"
+        is_webhook = self.random.random() < 0.6
+        recipient = self.random.choice(HOOKS if is_webhook else PEOPLE)
+        channel = "webhook" if is_webhook else "email"
         created_ms = self.now_ms - self.random.randrange(500)
         expires_ms = self.now_ms + self.random.randrange(3_000) if self._seldom() else None
         return Notice(
             notice_id(0, self.seq, recipient, channel),
             *("org", self.random.choice(EVENTS), 0, self.seq, "kind", f"reg_{recipient}", recipient, channel),
             *("key", created_ms, "", expires_ms, self.ordered and recipient == "hook_1"),
-            thread="" if hook or not self._seldom() else f"reg_{PEOPLE[0]}",
+            thread="" if is_webhook or not self._seldom() else f"reg_{PEOPLE[0]}",
         )
 
     async def claim(self) -> None:
@@ -149,7 +149,7 @@ class RandomOperations:
         await self.call_all(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
 
     async def hold(self) -> None:
-        """Occasionally hold the notices up to a random fact."""
+        """Occasionally put the notices up to a random sequence number on hold for an operator."""
         upto = self.random.randrange(self.seq + 1)
         if self._seldom():
             await self.call_all(lambda store: store.hold(0, upto))
@@ -193,6 +193,7 @@ CHANGES: tuple[Callable[[Target, int], Target], ...] = (
     lambda target, now_ms: circuit_breakers.disabled(target, now_ms, "410"),
     circuit_breakers.enabled,
 )
+"""Circuit breaker transitions. Ordered runs skip the first two, which can open the breaker."""
 
 
 async def _change(store: WholeNotices, name: str, change: Callable[[Target], Target]) -> bool:
@@ -245,16 +246,16 @@ def open_other(request) -> Callable[..., Awaitable[WholeNotices]]:
 
 
 @settings(suppress_health_check=[HealthCheck.too_slow])
-@given(random=st.randoms(use_true_random=False), lines=st.booleans(), length=st.integers(5, 60))
+@given(random=st.randoms(use_true_random=False), ordered=st.booleans(), length=st.integers(5, 60))
 def test_notice_store_matches_memory_store_after_every_random_operation(
-    open_other: Callable[..., Awaitable[WholeNotices]], random: Random, lines: bool, length: int
+    open_other: Callable[..., Awaitable[WholeNotices]], random: Random, ordered: bool, length: int
 ):
 
     async def compare(directory: Path) -> None:
         memory = await DELIVERIES["memory"].open(directory, clock=ManualClock())
         other = await open_other(directory)
         try:
-            operations = RandomOperations((memory, other), random, lines)
+            operations = RandomOperations((memory, other), random, ordered)
             for _ in range(length):
                 await operations.step()
         finally:

@@ -1,7 +1,9 @@
 """Conformance tests for `Notices`, the queue of outgoing mails and webhooks.
 
-A planner turns facts into notices and advances its position by compare-and-swap. Dispatchers claim notices
-under a lease. A held notice waits for an operator to release or drop it.
+A planner turns facts (numbered changes in the ledger) into notices. It stores them with `record(partition,
+old_position, new_position, planned)`, which raises `Fenced` if the old position is stale. Dispatchers lease
+due notices with `claim(now_ms, limit, lease_ms)`. A held notice waits for an operator to release or drop it.
+A `FanOut` is a job that notifies everyone registered for an event.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ EMPTY = dict.fromkeys(NoticeStatus, 0)
 
 
 async def status_of(store: Notices, wanted: Notice) -> tuple[NoticeStatus, int, str]:
-    """Status, attempts and detail of a notice."""
+    """Return a notice's status, number of attempts and detail text."""
     rows = await store.of_registration(wanted.registration)
     return next(
         (status, attempts, detail) for stored, status, attempts, detail in rows if stored.id == wanted.id
@@ -140,6 +142,7 @@ async def test_result_finishes_a_notice_or_schedules_a_retry(notices: AdapterUnd
 async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(
     notices: AdapterUnderTest[Notices],
 ):
+    """A claim with the limit 0 takes nothing, but marks expired leases as unknown."""
     await plan(notices.adapter, notice(1))
     (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
     assert await notices.adapter.claim(100 + LEASE_MS - 1, 10, LEASE_MS) == []
@@ -260,6 +263,7 @@ async def test_notices_of_a_registration_are_listed_oldest_first(notices: Adapte
 
 
 async def test_counts_add_up_under_concurrency(notices: AdapterUnderTest[Notices]):
+    """Notices are recorded five at a time, so every consistent total is a multiple of five."""
 
     async def planner() -> None:
         for seq in range(1, 21):

@@ -58,6 +58,7 @@ async def test_endpoint_count_is_limited_per_organizer(
 async def test_new_secret_sets_the_expiry_of_older_secrets_of_its_scheme(
     notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
+    """Adding a secret also deletes expired ones: "a" ends at 300, and is gone after "d" is added at 350."""
     await notification_settings.adapter.put_endpoint(ENDPOINT)
     await notification_settings.adapter.add_secret(secret("a", 100))
     await notification_settings.adapter.add_secret(secret("x", 110, Scheme.V1A))
@@ -198,6 +199,10 @@ async def test_batch_of_admin_actions_is_appended_in_order_without_duplicates(
 async def test_forget_mails_clears_payloads_of_direct_mails_to_an_address(
     notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
+    """An address matches a mail's recipient (`addresses`) or its `by` field.
+
+    The organizer's direct mail with neither address nor target is cleared too.
+    """
     kind = AdminActionKind.DIRECT_MAIL
     mails = [
         AdminAction(kind, "org", created_ms=1, addresses=("ada",), payload=b"sealed", by="key_1"),
@@ -231,7 +236,7 @@ async def test_forget_payload_clears_only_the_given_action(
     assert await notification_settings.adapter.actions(0, 10) == emptied
 
 
-async def test_a_repeated_request_gives_no_second_action(
+async def test_admin_action_with_a_repeated_request_id_is_stored_once(
     notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=100, target="ep_1", request="cmd_1")
@@ -250,6 +255,7 @@ async def test_a_repeated_request_gives_no_second_action(
 async def test_revision_increases_only_when_cached_settings_change(
     notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
+    """In `counts`, "orders" is the stored name for admin actions."""
     revisions = [await notification_settings.adapter.revision()]
 
     async def step() -> None:

@@ -1,7 +1,8 @@
-"""Tests at-least-once delivery of mails and webhooks when a notification worker is killed.
+"""Tests at-least-once delivery of notices (queued mails and webhooks) when a notification worker is killed.
 
 A killed worker never records its results, and the next worker starts from the store alone. A message may
-arrive twice only if an attempt was recorded with an unknown outcome.
+arrive twice only if an attempt was recorded with an unknown outcome. Every scenario has six notices: a mail
+and a webhook for each of three registrations. `worker.plan()` creates them.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ PEOPLE = ("Ada", "Bob", "Cleo")
 
 @dataclass
 class Sink:
-    """A receiver of mails and webhooks. It returns `responses` first, and then accepts everything.
+    """A receiver of mails and webhooks. It returns `answers` first, and then accepts everything.
 
     Once `dies_after` messages have arrived, it stops responding, so that the test can kill the worker.
     """
@@ -62,7 +63,7 @@ class Sink:
 
 
 class SinkMail:
-    """The sink as a mail server."""
+    """A mail transport that delivers to a `Sink`."""
 
     def __init__(self, sink: Sink) -> None:
         self._sink = sink
@@ -82,7 +83,7 @@ class SinkMail:
 
 
 class SinkPoster:
-    """The sink as an endpoint."""
+    """A webhook client that delivers to a `Sink`."""
 
     def __init__(self, sink: Sink) -> None:
         self._sink = sink
@@ -222,7 +223,7 @@ async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
     scenario.sink.dies_after = None
     await scenario.drain()
     await scenario.check()
-    assert scenario.sink.duplicates >= 1, "what arrived was not recorded"
+    assert scenario.sink.duplicates >= 1, "an unrecorded delivery must be repeated"
 
 
 async def test_kill_before_recording_responses_delivers_twice(deliveries: AdapterUnderTest[WholeNotices]):

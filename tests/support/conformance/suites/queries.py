@@ -1,4 +1,10 @@
-"""Conformance tests for the ledger's read side: `Queries`, and `LedgerRows`, which the audit compares."""
+"""Conformance tests for reading the ledger, the database of events, registrations and decisions (command
+outcomes).
+
+`Queries` serves the API, and `LedgerRows` dumps all rows for the audit. `gateway` returns a test writer whose
+`decide` processes and commits commands, and whose `create` creates and opens an event with two commands.
+`event_spec(n)` has `n` seats. List queries end with a cursor (-1 or "" for the start) and a limit.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +31,9 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Adapter
         access_codes=(AccessCode("h", "press"),),
     )
     event = await owner.create(spec)
-    coded = owner.register(event, "anna", "more")
-    coded.body.access_code = "h"  # type: ignore[union-attr]  # a Register has one
-    await owner.decide(coded, owner.register(event), owner.register(event))
+    with_access_code = owner.register(event, "anna", "more")
+    with_access_code.body.access_code = "h"  # type: ignore[union-attr]  # a Register has one
+    await owner.decide(with_access_code, owner.register(event), owner.register(event))
     view = await ledger.adapter.event(event)
     assert view is not None
     assert view.event.spec == spec
@@ -208,6 +214,7 @@ async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest
 
 
 async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[WholeLedger]):
+    """A log record is quarantined (set aside) if processing it raised an error."""
     owner = await gateway(ledger.adapter)
     changes = await owner.prepare(b"garbage", b"poison")
     changes.decisions[1].outcome = Outcome.QUARANTINED

@@ -1,6 +1,8 @@
-"""Tests the invariant checker and the ledger samples that it reads, on SQLite and PostgreSQL.
+"""Tests the background invariant checker and the ledger samples that it reads, on SQLite and PostgreSQL.
 
-Violations are planted with raw SQL.
+The ledger is the main database. The checker verifies, for example, that seat counters (pools) match the
+tickets, that decisions (command outcomes) and facts (the resulting changes) are numbered without gaps, and
+that facts have their notices (queued mails). Violations are planted with raw SQL.
 """
 
 from __future__ import annotations
@@ -90,17 +92,17 @@ async def checked_ledger(request: pytest.FixtureRequest, tmp_path: Path) -> Asyn
     notification = await Postgres.open(settings_of(server, NOTIFICATION))
 
     async def plant_there(statement: str) -> None:
-        async with superuser(server) as other:
-            await other.execute("SET search_path = ledger")
-            await other.execute("ALTER TABLE pools DROP CONSTRAINT never_oversold")
-            await other.execute(statement)
+        async with superuser(server) as connection:
+            await connection.execute("SET search_path = ledger")
+            await connection.execute("ALTER TABLE pools DROP CONSTRAINT never_oversold")
+            await connection.execute(statement)
             # Restore the constraint for later tests, without validating existing rows.
-            await other.execute(
+            await connection.execute(
                 "ALTER TABLE pools ADD CONSTRAINT never_oversold "
                 "CHECK (taken >= 0 AND taken <= ceiling) NOT VALID"
             )
 
-    # What the checker runs as in a cluster: a role that may only read the ledger.
+    # As in a cluster, samples are read with the notification role, which cannot write to the ledger.
     yield CheckedLedger(
         PostgresLedger(processing), PostgresSamples(notification), plant_there, MemoryNotices(), Metrics()
     )
@@ -108,20 +110,22 @@ async def checked_ledger(request: pytest.FixtureRequest, tmp_path: Path) -> Asyn
     await processing.close()
 
 
-async def sell_tickets(looked: CheckedLedger, rules: int = limits.NEWEST_RULES) -> tuple[CommandGateway, str]:
+async def sell_tickets(
+    checked_ledger: CheckedLedger, rules: int = limits.NEWEST_RULES
+) -> tuple[CommandGateway, str]:
     """Create an event with five sold tickets and one cancellation."""
-    owner = await gateway(looked.ledger)
+    owner = await gateway(checked_ledger.ledger)
     await owner.decide(owner.envelope(AdoptRules(rules)))
     event = await owner.create(event_spec(10))
     await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
     cancelled = await owner.create_registration(event)
     await owner.decide(owner.envelope(Cancel(cancelled.id, seat=None), event))
-    await looked.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
+    await checked_ledger.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
     return owner, event
 
 
 def notices_of(numbered: NumberedFact) -> list[Notice]:
-    """The notices of one fact, as the planner makes them."""
+    """Return the mails that the notification service would queue for a fact."""
     fact = numbered.fact
     return [
         Notice(
@@ -141,12 +145,12 @@ def notices_of(numbered: NumberedFact) -> list[Notice]:
     ]
 
 
-async def plan_notices(looked: CheckedLedger, *, but_for: int = -1) -> None:
+async def plan_notices(checked_ledger: CheckedLedger, *, but_for: int = -1) -> None:
     """Record the notices of all facts except number `but_for`, as the planner does."""
-    head = await looked.ledger.head(0)
-    facts = await looked.ledger.facts(0, 0, 100)
+    head = await checked_ledger.ledger.head(0)
+    facts = await checked_ledger.ledger.facts(0, 0, 100)
     notices = [notice for fact in facts if fact.seq != but_for for notice in notices_of(fact)]
-    await looked.notices.record(0, 0, head.next_seq - 1, Planned(notices=notices))
+    await checked_ledger.notices.record(0, 0, head.next_seq - 1, Planned(notices=notices))
 
 
 async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledger: CheckedLedger) -> None:
@@ -314,7 +318,10 @@ async def test_second_checker_waits_until_the_first_stops(checked_ledger: Checke
 async def test_checker_pauses_after_counting_many_tickets(
     checked_ledger: CheckedLedger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The pause keeps the checker's load independent of the size of events."""
+    """Five tickets at 0.01 per second cause a pause of 500 s.
+
+    Pauses keep the load independent of event size.
+    """
     await sell_tickets(checked_ledger)
     monkeypatch.setattr(limits, "CHECK_SEATS_PER_S", 0.01)
     checker, clock = checked_ledger.checker(), ManualClock()

@@ -1,4 +1,8 @@
-"""Tests that the ledger stores reserved seats (stored as `spot`), and rejects two tickets on one seat."""
+"""Tests that the ledger (the main database) stores reserved seats, and rejects two tickets on one seat.
+
+In stored names, `spot` is a seat, such as "/A/1", and `registration.seats` are the tickets. `taken_seats`
+maps each seat to its ticket's number.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +21,7 @@ from veltrix.ports.errors import Fenced, Rejected
 
 
 async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
+    """Create an event with two rows of two seats. Return the ledger's writer and the event's id."""
     owner = await gateway(ledger)
     await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     return owner, await owner.create(event_spec(4, hall="[main]\nA-B: 1-2"))

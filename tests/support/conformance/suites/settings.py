@@ -1,4 +1,7 @@
-"""The port `ClusterSettings`: one document with consecutive versions, visible to all processes."""
+"""Conformance tests for `ClusterSettings`, a versioned settings document that all processes share.
+
+`cluster_settings.another()` opens a second client, as another process would.
+"""
 
 from __future__ import annotations
 
@@ -48,15 +51,15 @@ async def test_only_one_update_to_the_next_settings_version_succeeds(
         with pytest.raises(Rejected, match="current version is 1"):
             await cluster_settings.adapter.set(replace(FIRST, version=version))
     assert await cluster_settings.adapter.get() == FIRST
-    second = [
+    candidates = [
         SettingsDocument(version=2, values={"log.undecided_max": 1_000 + number}) for number in range(8)
     ]
     results = await asyncio.gather(
-        *(cluster_settings.adapter.set(document) for document in second), return_exceptions=True
+        *(cluster_settings.adapter.set(document) for document in candidates), return_exceptions=True
     )
     assert sum(result is None for result in results) == 1
     assert all(result is None or isinstance(result, Rejected) for result in results)
-    assert await cluster_settings.adapter.get() == second[results.index(None)]
+    assert await cluster_settings.adapter.get() == candidates[results.index(None)]
 
 
 async def test_watch_yields_each_settings_version_until_closed(

@@ -1,4 +1,10 @@
-"""Conformance tests for how the ledger stores add-ons, ticket transfers, guests and payments."""
+"""Conformance tests for how the ledger (the main database) stores add-ons, transfers, guests and payments.
+
+`conference()` has three free tickets and two add-ons at 500 cents: a workshop for one person and a dinner for
+two. `owner` processes commands and commits their results. Tickets and add-ons are both rows of the table
+"seats", numbered in order of purchase, and `seat=` takes such a number. A guest is an attendee with their own
+e-mail address.
+"""
 
 from __future__ import annotations
 
@@ -63,6 +69,7 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Adapter
 
 
 async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: AdapterUnderTest[WholeLedger]):
+    """The first of 1,200 registrations gets both add-ons, and the others wait for both."""
     owner = await ticketing_gateway(ledger.adapter)
     pools = (
         PoolSpec("main", capacity=2_000),
@@ -77,6 +84,10 @@ async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: Adapte
 
 
 async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterUnderTest[WholeLedger]):
+    """Rows 1 to 4 are the first order's two tickets, workshop and dinner. Each later order has two rows.
+
+    The transfer marks row 2 as "passed_on", and adds row 9 for the new holder.
+    """
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference(waitlist=Waitlist(1)))
 
@@ -116,27 +127,29 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
     event = await owner.create(conference(payment=payment))
-    clock.ms = owner.now_ms + 30_000  # decided half a minute after it was asked for
+    clock.ms = owner.now_ms + 30_000  # the commit happens 30 s after the request
     registrations = [await register_with_addons(owner, event) for _ in range(2)]
     chosen = [
         owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
         for registration in registrations
     ]
-    late, paid = (await owner.decide(*chosen)).registrations
-    assert late.status is RegistrationStatus.CONFIRMED
+    unpaid, paid = (await owner.decide(*chosen)).registrations
+    assert unpaid.status is RegistrationStatus.CONFIRMED
     await owner.decide(
         owner.envelope(RecordPayment(paid.id, paid.person, amount_minor=500), event),
-        owner.envelope(ChangeAnswers(late.id, late.person, dummy_payload("cmd_a"), form_version=1), event),
+        owner.envelope(
+            ChangeAnswers(unpaid.id, unpaid.person, dummy_payload("cmd_a"), form_version=1), event
+        ),
     )
     deadline_ms = owner.now_ms + 7 * DAY_MS
     clock.ms = deadline_ms + 29_999
     assert await ledger.adapter.due(0, clock.ms, 10) == []
     clock.ms += 1
-    due = Due("org_1", event, late.id, hold_number=1, due_ms=deadline_ms)
+    due = Due("org_1", event, unpaid.id, hold_number=1, due_ms=deadline_ms)
     assert await ledger.adapter.due(0, clock.ms, 10) == [due]
     assert await ledger.adapter.due(0, deadline_ms, 10) == []
     owner.now_ms = clock.ms
-    ended = await owner.decide(owner.envelope(ExpireHold(late.id, due.hold_number), event))
+    ended = await owner.decide(owner.envelope(ExpireHold(unpaid.id, due.hold_number), event))
     assert [numbered.fact.kind for numbered in ended.facts] == [FactKind.ADDON_EXPIRED]
     assert await ledger.adapter.due(0, clock.ms + 1, 10) == []
     assert [row[3] for _, row in await rows(ledger.adapter, "seats")] == [
@@ -213,6 +226,7 @@ async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: Adap
 async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_addons(
     ledger: AdapterUnderTest[WholeLedger],
 ):
+    """Each person is named after their final state. Number 7 is the paid dinner of the person "refund"."""
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
     pools = (PoolSpec("main", capacity=5), PoolSpec("workshop", capacity=1), PoolSpec("dinner", capacity=5))
@@ -293,7 +307,10 @@ async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[Wh
 async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the_contact(
     ledger: AdapterUnderTest[WholeLedger],
 ):
-    """The page limit counts log records, so a page never splits one record's keys."""
+    """The keys encrypt personal data.
+
+    The page limit counts commands, so a page never splits a command's keys.
+    """
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     accepted = with_guest(owner, event, "anna", "gina")

@@ -1,6 +1,7 @@
 """Conformance tests for `Vault`, which stores the encryption keys of personal data.
 
-Keys are durable once reserved, and unrecoverable once destroyed.
+`reserve(n)` generates `n` durable (id, key) pairs, and destroyed keys are unrecoverable. `KEY` is the prefix
+of key ids. The `lasting_vault` fixture includes only persistent implementations.
 """
 
 from __future__ import annotations
@@ -88,7 +89,7 @@ async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: Ada
     if lasting_vault.entry.engine:
         pytest.skip("the files belong to a server, and are covered by the adapter's own tests")
     reserved = dict(await lasting_vault.adapter.reserve(3_000))
-    assert len(keys_on_disk(lasting_vault, list(reserved.values()))) == 3_000  # the search would find them
+    assert len(keys_on_disk(lasting_vault, list(reserved.values()))) == 3_000  # proves the search works
     key_ids = list(reserved)
     random.Random(7).shuffle(key_ids)
     for start, size in ((0, 1), (1, 500), (501, 1_999)):

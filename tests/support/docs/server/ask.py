@@ -40,17 +40,17 @@ def connect(**headers: str) -> httpx.AsyncClient:
 
 async def take_snapshot() -> list[list[Any]]:
     """Return the user, path and response of each recorded request."""
-    questions = [
+    requests = [
         Question(*request, [])
         for request in PREVIOUS_RELEASE.answers("embedded")
         if request.path.startswith(INCLUDED_PATHS) and not VOLATILE_PATHS.search(request.path)
     ]
-    responses = await fetch_responses(connect, PREVIOUS_RELEASE.users("embedded"), questions)
+    responses = await fetch_responses(connect, PREVIOUS_RELEASE.users("embedded"), requests)
     for response in responses.values():
         if isinstance(response, dict):
             response.pop("as_of", None)  # the position in the log, which grows without any request
     snapshot = [[*request, response] for request, response in responses.items()]
-    links = [match[1] for question in questions if (match := BY_LINK.fullmatch(question.path))]
+    links = [match[1] for question in requests if (match := BY_LINK.fullmatch(question.path))]
     async with connect() as public:
         for link in links:
             file = await public.get(f"/r/{link}/tickets.pdf")

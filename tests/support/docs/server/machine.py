@@ -21,7 +21,7 @@ def needs_root() -> None:
 
 
 def build_wheel(source: Path, folder: Path) -> Path:
-    """The wheel of a checkout."""
+    """Build a checkout's wheel in `folder`, and return its path."""
     build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(folder)]
     before = set(folder.glob("*.whl"))
     subprocess.run(build, cwd=source, check=True, capture_output=True)
