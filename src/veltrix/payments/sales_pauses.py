@@ -1,5 +1,6 @@
-"""Pauses an event's sales when a payment arrives for an order that was lost in a restore, because the
-seats of that order appear to be free.
+"""Pauses an event's sales when a payment arrives for an order that was lost by restoring a backup.
+
+The seats of the lost order appear to be free, and could otherwise be sold twice.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ from veltrix.web.problems import Problem
 
 @dataclass(frozen=True)
 class SalesPauses:
-    """Handles checkouts that are paid after `veltrix restore`; that command handles the earlier ones."""
+    """Pauses sales for checkouts paid after `veltrix restore`.
+
+    The restore itself handles earlier payments.
+    """
 
     queries: Queries
     event_cache: EventCache
@@ -37,16 +41,17 @@ class SalesPauses:
         for event in possible_events(events, event_id, payment.title):
             if event.status is EventStatus.OPEN:
                 await self.restores.pause(event, Pause.SALES, restore)
-                entry = await self.event_cache.latest(event.id)
-                if not await self.commands.submit_named(entry, CloseEvent(), "pause", payment.id):
+                cached_event = await self.event_cache.latest(event.id)
+                if not await self.commands.submit_named(cached_event, CloseEvent(), "pause", payment.id):
                     raise Problem("unavailable").retry_after(1)
                 await self.restores.pause(event, Pause.SALES, restore)  # an open event's pause may be pruned
 
 
 def possible_events(events: Sequence[Event], event_id: str = "", title: str = "") -> list[Event]:
-    """The events that a payment may be for.
+    """Return the events that a payment may be for.
 
-    A provider knows an event only by its title. If none has that title, any may have been renamed.
+    A payment provider knows an event only by its title. If no title matches, the event may have been renamed,
+    so all events with online payment are returned.
     """
     if event_id:
         return [event for event in events if event.id == event_id]

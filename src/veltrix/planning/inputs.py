@@ -1,6 +1,7 @@
-"""What a prediction needs: the on-sale, the installation, and what was measured on it.
+"""The inputs of a capacity prediction (`veltrix plan`): the on-sale, the installation and its measured costs.
 
-Impossible values raise `ValueError`, with the field's name.
+An on-sale is the rush when ticket sales open. A decider is a process that accepts or refuses orders. Invalid
+values raise a `ValueError` that names the field.
 """
 
 from __future__ import annotations
@@ -70,10 +71,9 @@ class Arrival:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Situation:
-    """An on-sale. `people`, free `seats` and free places on the `waitlist` are totals of all `events`.
+    """The demand and supply of an on-sale.
 
-    `reloads` is the share of people who reload pages, and `typing_s` their time for the form. Seats are held
-    `hold_s` for an online payment.
+    `people`, free `seats` and free `waitlist` places are totals across all `events`.
     """
 
     people: int
@@ -85,8 +85,11 @@ class Situation:
     payment: Payment = Payment.FREE
     arrival: Arrival = field(default_factory=Arrival)
     reloads: float = 0.2
+    """The share of people who reload pages, from 0 to 1."""
     typing_s: float = 0.0
+    """The time that a person needs to fill in the order form."""
     hold_s: float = 60.0 * limits.ONLINE_HOLD_MINUTES
+    """How long seats are reserved for an online payment."""
     draw: DrawState = DrawState.POSSIBLE
 
     def __post_init__(self) -> None:
@@ -103,26 +106,29 @@ class Situation:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
-    """The installation. In a cluster, cores and memory are those of all nodes that run Veltrix.
+    """The installation's hardware and configuration.
 
-    Without `http_processes`, the deciding process answers HTTP too. `connections` is the limit of each
-    process that does. Other programs take `cores_taken`. `mails_per_s` is 0 without a limit.
-    `has_generator`: the people are those of `veltrix load --browsers`, on the same cores.
+    In a cluster, cores and memory are totals of all Veltrix nodes.
     """
 
     cores: int
     memory_bytes: int
     http_processes: int
+    """The number of HTTP processes. With 0, the decider also serves HTTP."""
     deciders: int = 1
     is_cluster: bool = False
     connections: int = limits.CONNECTIONS_MAX
+    """The connection limit of each process that serves HTTP."""
     cores_taken: float = 0.0
+    """The cores used by other programs."""
     tls: Tls = Tls.ECDSA
     has_cache: bool = False
     bandwidth_mbit: float = 1_000.0
     mails_per_s: float = 0.0
+    """The mail rate limit, or 0 for no limit."""
     payments_per_s: float = limits.PROVIDER_RATE_USED * limits.PROVIDER_RATE / 2  # 2 requests each
     has_generator: bool = False
+    """Whether the load generator (`veltrix load --browsers`) runs on the same cores."""
     configured_payments_per_s: float = 10.0  # the constant of releases that did not store it
     mail_budget: MailBudget = UNLIMITED
     mail_delay_s: float = limits.RUSH_DELAY_S
@@ -193,28 +199,28 @@ _STORED_ORDER: Final = Cost(database_s=240e-6)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Costs:
-    """What one person's steps cost.
+    """The measured cost of each step of one person's visit.
 
-    `page` is the event's page with its files, and `form` the second step of a paid event. An order is
-    refused, or accepted as free or paid; each `question` adds to it. `ticket` is the order's own page.
-    `renderings` is for all people: what a process needs to keep the forms of one paid event in its cache.
-    `fsync_s` is how long a commit waits for the disk of the data directory.
-
-    Calibration runs without a cluster, so two costs are from `python -m benchmarks.cluster events`: that of
-    a `batch` of any size, and that of a `stored_order` in PostgreSQL.
+    Calibration runs without a cluster, so `batch` (of any size) and `stored_order` (in PostgreSQL) are
+    constants from `python -m benchmarks.cluster events`.
     """
 
     page: Cost
+    """The cost of the event page with its static files."""
     sold_out_page: Cost
     reload: Cost
     form: Cost
+    """The cost of the order form, which is a second page for paid events."""
     renderings: Cost
+    """The cost per process, not per person, of caching the forms of one paid event."""
     seats_poll: Cost
     refusal: Cost
     free_order: Cost
     paid_order: Cost
     question: Cost
+    """The cost that each form question adds to an order."""
     ticket: Cost
+    """The cost of the page that shows a placed order."""
     online_payment: Cost
     mail_s: float
     ecdsa_handshake: Cost
@@ -225,6 +231,7 @@ class Costs:
     batch: Cost = _BATCH
     stored_order: Cost = _STORED_ORDER
     fsync_s: float = 0.0
+    """How long a commit waits for the disk of the data directory."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,9 @@
-"""A fluid model of an on-sale, stepped second by second.
+"""Simulates an on-sale (the rush when ticket sales open) for `prediction.py`.
 
-Visits that have begun are served before new ones, as in `commands/intake.py`. In each step, every resource
-has its capacity to spend: on payments, on mails unless a rush delays them, and on the queue. When one is used
-up, only requests that do not need it go on. The seconds of a short on-sale are divided into ticks.
+This is a fluid model: people are fractional quantities, and time advances in ticks. In each tick, every
+resource spends its capacity on payments, on mails (unless a rush delays them) and on queued requests. Once a
+resource is exhausted, only requests that do not need it are served. Visits in progress go before new visits,
+as in `commands/intake.py`. A decider is a process that accepts or refuses orders.
 """
 
 from __future__ import annotations
@@ -73,22 +74,21 @@ class Group(NamedTuple):
 
 @dataclass(slots=True)
 class Outcome:
-    """One run of the model. `waiting` starts with those who are there at once, and has a value for each step.
-
-    `late` people wait longer than browsers try, `late_payments` longer than seats are held, and `late_mails`
-    longer than `limits.PLAN_MAIL_WAIT_S`. `busy` is as in `Prediction`. `waits_s` has the longest time from
-    arriving to the end of each stage, without the time for the form.
-    """
+    """The result of one simulation."""
 
     step_s: int
     waiting: list[float] = field(default_factory=list)
+    """The number of people without an answer, at the start and after each step."""
     peak: float = 0.0
     seated: float = 0.0
     waitlisted: float = 0.0
     answered: float = 0.0
     late: float = 0.0
+    """The number of people who wait longer than browsers keep retrying."""
     late_payments: float = 0.0
+    """The number of payments that wait longer than seats are reserved."""
     late_mails: float = 0.0
+    """The number of mails that wait longer than `limits.PLAN_MAIL_WAIT_S`."""
     sold_out_s: float | None = None
     half_answered_s: float = 0.0
     all_answered_s: float = 0.0
@@ -96,8 +96,10 @@ class Outcome:
     paid_s: float | None = None
     mailed_s: float | None = None
     waits_s: dict[WaitKind, float] = field(default_factory=dict)
+    """The longest time from arrival to the end of each stage, excluding typing time."""
     has_queue: bool = False
     busy: Load = field(default_factory=dict)
+    """The utilization of each resource; see `Prediction.busy`."""
 
     @property
     def total_wait_s(self) -> float:
@@ -165,7 +167,7 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
 
 
 def _payments_per_s(setup: Setup, fsync_s: float) -> float:
-    """The provider's limit, unless all workers of `OnlinePayments` are waiting for a slow disk."""
+    """Return the payment rate: the provider's limit, or less if a slow disk blocks all payment workers."""
     fastest_per_s = max(setup.payments_per_s, RateLimit(limits.STRIPE_LIVE_RATE).buyers_per_s)
     workers = 2 * fastest_per_s * limits.PROVIDER_STEP_S  # one half for the queue, and one for webhooks
     payment_s = 2 * PROVIDER_LATENCY_S + _PAYMENT_FSYNCS * fsync_s
@@ -173,8 +175,10 @@ def _payments_per_s(setup: Setup, fsync_s: float) -> float:
 
 
 class _Queue:
-    """Groups by their rank, and then in order of arrival. A lane for each request lets others pass one
-    that is blocked."""
+    """A queue of groups, ordered by rank and then by arrival.
+
+    Each kind of request has its own lane, so a blocked kind does not delay the other kinds.
+    """
 
     def __init__(self) -> None:
         self._lanes: defaultdict[Request, deque[tuple[tuple[int, int], Group]]] = defaultdict(deque)
@@ -199,7 +203,10 @@ class _Queue:
 
 
 class _Backlog:
-    """Work that follows the orders, at most `per_s`. It is `late` if it waits more than `patience_s`."""
+    """Payments or mails that await processing at a rate of at most `per_s`.
+
+    `late` counts the items that wait longer than `patience_s`.
+    """
 
     def __init__(self, load: Load, per_s: float, patience_s: float, budget: MailBudget = UNLIMITED) -> None:
         self.late = self.longest_wait_s = 0.0
@@ -249,6 +256,8 @@ def _spend(used: Load, load: Load, count: float) -> None:
 
 
 class _Run:
+    """The mutable state of one simulation."""
+
     def __init__(self, situation: Situation, setup: Setup, costs: Costs, slowdown: float) -> None:
         def load(cost: Cost) -> Load:
             return load_of(cost * slowdown, setup, situation.events)
@@ -285,21 +294,21 @@ class _Run:
         outcome.peak = people * self._situation.arrival.share_by(0)
         outcome.waiting.append(outcome.peak)
         ticks = queued_ticks = 0
-        in_all, in_queue = dict.fromkeys(Resource, 0.0), dict.fromkeys(Resource, 0.0)
+        total_load, load_while_queued = dict.fromkeys(Resource, 0.0), dict.fromkeys(Resource, 0.0)
         while self._arrived < people or self._queue or self._typing or ticks % self._ticks:
             self._start_s, ticks = ticks * tick_s, ticks + 1
             self._enqueue(ticks * tick_s)
             used = self._serve()
-            _spend(in_all, used, 1)
+            _spend(total_load, used, 1)
             if self._queue:
-                _spend(in_queue, used, 1)
+                _spend(load_while_queued, used, 1)
                 queued_ticks += 1
             waiting = max(0.0, self._arrived - outcome.answered)
             outcome.peak = max(outcome.peak, waiting)
             if not ticks % self._ticks:
                 outcome.waiting.append(waiting)
         outcome.has_queue, end_s = queued_ticks > 0, ticks * tick_s
-        spent, spent_s = (in_queue, queued_ticks * tick_s) if queued_ticks else (in_all, end_s)
+        spent, spent_s = (load_while_queued, queued_ticks * tick_s) if queued_ticks else (total_load, end_s)
         outcome.busy = {resource: spent[resource] / spent_s for resource in Resource}
         outcome.paid_s, outcome.late_payments = self._payments.done_s, self._payments.late
         outcome.mailed_s, outcome.late_mails = self._mails.done_s, self._mails.late

@@ -1,4 +1,8 @@
-"""Runs the model several times: for the likely outcome, for its range, and for each possible change."""
+"""Predicts whether an installation can handle an on-sale (the rush when ticket sales open).
+
+The simulation in `model.py` runs at three speeds, which give a likely outcome and a range. It is then
+repeated for each possible improvement, such as more cores, to choose the changes to suggest.
+"""
 
 from __future__ import annotations
 
@@ -204,29 +208,29 @@ def _trouble(
 def _changes(
     situation: Situation, setup: Setup, calibration: Calibration, baseline: _Runs
 ) -> tuple[Change, ...]:
-    """Return the changes with the best verdict: the trouble's remedy, then those that shorten the wait most.
+    """Return the most useful changes: the remedy for the predicted overload, then by verdict and time saved.
 
-    None has a worse verdict than `baseline`. Mails that are merely slow come last.
+    No change has a worse verdict than `baseline`. A higher mail limit comes last unless it is the remedy.
     """
     remedy, changes = _REMEDIES.get(baseline.trouble.kind) if baseline.trouble else None, []
-    for kind, value, changed in _alternatives(situation, setup, baseline):
+    for kind, value, changed_setup in _alternatives(situation, setup, baseline):
         sale = replace(situation, payment=Payment.LATER) if kind is ChangeKind.PAY_LATER else situation
-        alternative = _run(sale, changed, calibration)
-        before_s, after_s, worth_s = (
+        alternative = _run(sale, changed_setup, calibration)
+        before_s, after_s, min_gain_s = (
             baseline.likely.longest_wait_s,
             alternative.likely.longest_wait_s,
             _MIN_GAIN_S,
         )
         if kind is ChangeKind.MAIL_LIMIT:
             before_s, after_s = baseline.likely.mailed_s or 0.0, alternative.likely.mailed_s or 0.0
-            worth_s = _MIN_MAIL_GAIN_S
+            min_gain_s = _MIN_MAIL_GAIN_S
         helps = kind in (remedy, ChangeKind.PAY_LATER) or before_s - after_s >= max(
-            worth_s, _MIN_GAIN_SHARE * before_s
+            min_gain_s, _MIN_GAIN_SHARE * before_s
         )
         if alternative.verdict.rank < baseline.verdict.rank or (
             helps and alternative.verdict is baseline.verdict
         ):
-            processes = changed.http_processes if kind is ChangeKind.CORES else None
+            processes = changed_setup.http_processes if kind is ChangeKind.CORES else None
             changes.append(
                 Change(
                     kind,
@@ -274,6 +278,7 @@ def _with_draw(
 def _alternatives(
     situation: Situation, setup: Setup, baseline: _Runs
 ) -> Iterator[tuple[ChangeKind, int | None, Setup]]:
+    """Yield the kind, new value and resulting setup of each change that is worth simulating."""
     if baseline.memory_bytes.high > setup.memory_bytes:
         enough = math.ceil(baseline.memory_bytes.high / _GIB) * _GIB
         yield ChangeKind.MEMORY, enough, replace(setup, memory_bytes=enough)

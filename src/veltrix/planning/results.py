@@ -133,41 +133,40 @@ class WithDraw:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Prediction:
-    """The predicted outcome of an on-sale.
-
-    `sold_out_s` is None if seats remain or are drawn, `paid_s` without online payments, `mailed_s` without
-    mails, and `with_draw` unless a draw is suggested.
-
-    `longest_wait_s` ends with the answer, and `total_wait_s` with ticket and mail; `waits_for` names the
-    stage that ends the latter.
-
-    `bottleneck` is None if no queue forms. `busy` has each resource's busy share while there is a queue, or
-    else in the whole on-sale. At the peak, `turned_away` people find no free connection, and get a page that
-    tries again. `is_extrapolated`: the setup is not the one that was measured. `has_wide_range`: some time is
-    less certain than the machine's speed, as happens near saturation.
-    """
+    """The predicted outcome of an on-sale."""
 
     verdict: Verdict
     trouble: Trouble | None
     sold_out_s: Range | None
+    """When the last seat is sold. None if seats remain or are allocated by a draw."""
     half_answered_s: Range
     all_answered_s: Range
     longest_wait_s: Range
+    """The longest wait for an answer."""
     total_wait_s: Range
+    """The longest wait including ticket and mail. `waits_for` is the stage that ends it."""
     waits_for: WaitKind
     bottleneck: Resource | None
+    """The busiest resource, or None if no queue forms."""
     busy: dict[Resource, float]
+    """Each resource's utilization while requests are queued, or overall if no queue forms."""
     memory_bytes: Range
     turned_away: int
+    """The number of people who find no free connection at the peak and get a retry page."""
     orders: int
     paid_s: Range | None
+    """When the last online payment completes, or None without online payments."""
     mailed_s: Range | None
+    """When the last mail is sent, or None without mails."""
     failure: Failure
     changes: tuple[Change, ...]
     with_draw: WithDraw | None
+    """The effect of a draw, if a draw is suggested."""
     series: Series
     is_extrapolated: bool
+    """Whether the setup differs from the measured setup."""
     has_wide_range: bool
+    """Whether a time is less certain than the machine's speed, as happens near saturation."""
 
     @property
     def holds(self) -> bool:

@@ -54,11 +54,11 @@ class Access(Protocol):
         ...
 
     async def find(self, key_id: str) -> ApiKey | None:
-        """The key of that id, unless it was revoked."""
+        """Return the key of that id, unless it was revoked."""
         ...
 
     async def keys(self) -> list[ApiKey]:
-        """All keys, by organizer and time."""
+        """Return all keys, by organizer and time."""
         ...
 
     async def revoke(self, key_id: str) -> bool:

@@ -7,7 +7,7 @@ from typing import Protocol
 
 class Beacon(Protocol):
     async def signature(self, round_number: int) -> str:
-        """The verified signature of exactly this round, in lower-case hex. A round has only one.
+        """Return the verified signature of exactly this round, in lower-case hex. A round has only one.
 
         Tries once, for a bounded time. Raises `Unavailable` if the round has not appeared yet, or if nobody
         answers with a valid signature.
@@ -15,5 +15,6 @@ class Beacon(Protocol):
         ...
 
     async def latest_round(self) -> int:
-        """The newest round that a relay has, verified by its signature. Tries and fails like `signature`."""
+        """Return the newest round that a relay has, verified by its signature. Tries and fails like
+        `signature`."""
         ...

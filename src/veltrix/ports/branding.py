@@ -54,5 +54,6 @@ class Brandings(Protocol):
     """Finds brandings. Never raises an error: a page or a mail without branding is better than none."""
 
     async def find(self, organizer: str, event: str = "") -> Branding:
-        """The branding of an event, or of its organizer. A change is seen after `limits.BRANDING_FRESH_S`."""
+        """Return the branding of an event, or of its organizer. A change is seen after
+        `limits.BRANDING_FRESH_S`."""
         ...

@@ -1,5 +1,8 @@
-"""The coordinator: elects the owner of each partition and task. Correctness never depends on it, but on
-fencing."""
+"""The leader election interface, which assigns each log partition and background task to one process.
+
+Each grant of ownership has a term, an increasing number that serves as a fencing token: the ledger (the main
+database) rejects writes with an outdated term. Correctness depends on that check, never on the election.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +61,8 @@ class Coordinator(Protocol):
         ...
 
     async def rules_known(self) -> int:
-        """The newest rules version that every process of the deployment supports, as far as known here."""
+        """Return the newest rules version that every process of the deployment supports, as far as known
+        here."""
         ...
 
     async def close(self) -> None:

@@ -16,11 +16,7 @@ They are read and deleted only by `about`, so a store can keep their content els
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """An encrypted record. `organizer`, `kind` and `id` identify it.
-
-    `about` is the event, registration, member or image that it belongs to. From `due_ms` on, somebody
-    should work on it, and from `expires_ms` on it is deleted; 0 is never. `version` counts changes from 1.
-    """
+    """An encrypted record, identified by `organizer`, `kind` and `id`."""
 
     organizer: str
     kind: str
@@ -29,9 +25,13 @@ class Document:
     created_ms: int
     event: str = ""
     about: str = ""
+    """The id of the event, registration, member or image that the document belongs to."""
     due_ms: int = 0
+    """When a background worker should process the document; 0 means never."""
     expires_ms: int = 0
+    """When the document is deleted; 0 means never."""
     version: int = 1
+    """A change counter for optimistic locking."""
 
     def __reduce__(self) -> tuple[type[Document], tuple[object, ...]]:
         """Pickle by field values: each write goes to another process, and the default for frozen
@@ -58,7 +58,10 @@ class Documents(Protocol):
     """The store of documents. Every write is durable when it returns."""
 
     async def add(self, documents: Sequence[Document]) -> list[bool]:
-        """Store new documents in one transaction; False for each whose id exists, which stays as it is."""
+        """Insert documents in one transaction, and return whether each was inserted.
+
+        Existing ids are skipped.
+        """
         ...
 
     async def change(self, document: Document) -> bool:
@@ -69,7 +72,7 @@ class Documents(Protocol):
         ...
 
     async def document(self, organizer: str, kind: str, document: str) -> Document | None:
-        """The document with this id."""
+        """Return the document with this id."""
         ...
 
     async def documents(self, selection: Selection, limit: int) -> list[Document]:

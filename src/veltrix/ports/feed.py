@@ -1,7 +1,8 @@
-"""Best-effort messages between services: published facts, and replies to commands.
+"""Best-effort messaging between services: published facts, and replies to commands.
 
-A message can be lost or arrive twice. Facts have gapless sequence numbers, so a consumer notices a gap and
-reads the ledger. Instead of a missing reply the decision is read from the ledger.
+A fact records a state change that was committed to the ledger (the main database). Messages can be lost or
+duplicated. Facts have gapless sequence numbers, so a consumer detects a gap and reads the missing facts from
+the ledger. If a reply is lost, the command's decision is read from the ledger too.
 """
 
 from __future__ import annotations
@@ -38,14 +39,14 @@ class Feed(Protocol):
         ...
 
     async def last_seq(self, partition: int) -> int:
-        """The sequence number of the last published fact, or 0 if the feed does not know it.
+        """Return the sequence number of the last published fact, or 0 if the feed does not know it.
 
         If it is greater than the ledger's last, the ledger was restored from an older state.
         """
         ...
 
     def subscribe(self) -> AsyncIterator[Published]:
-        """All batches from now on. A slow subscriber loses the oldest batches, never the newest."""
+        """Return all batches from now on. A slow subscriber loses the oldest batches, never the newest."""
         ...
 
 

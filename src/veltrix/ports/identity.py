@@ -38,7 +38,7 @@ class IdentityProvider(Protocol):
         ...
 
     async def address(self, request: Request) -> str:
-        """The URL where the browser signs in."""
+        """Return the URL where the browser signs in."""
         ...
 
     async def identity(self, request: Request, code: str) -> Identity:

@@ -86,13 +86,11 @@ class Cursor(NamedTuple):
 
 @dataclass(slots=True)
 class JournalBatch:
-    """What some consecutive facts add.
-
-    `states` is what the conversion remembers, by event, registration or order; None deletes a state.
-    """
+    """The journal changes derived from a run of consecutive facts."""
 
     rows: list[JournalRow] = field(default_factory=list)
     states: dict[str, bytes | None] = field(default_factory=dict)
+    """The converter's serialized state by event, registration or order id. None deletes a state."""
 
 
 class JournalStore(Protocol):
@@ -111,7 +109,7 @@ class JournalStore(Protocol):
         ...
 
     async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
-        """The states of those subjects that have one."""
+        """Return the stored converter states for `subjects`, which are event, registration or order ids."""
         ...
 
     async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
@@ -132,7 +130,8 @@ class JournalStore(Protocol):
         ...
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:
-        """The registrations with a row of this order or with money of its buyer, by their first such row."""
+        """Return the registrations with a row of this order or with money of its buyer, by their first such
+        row."""
         ...
 
     async def close(self) -> None:

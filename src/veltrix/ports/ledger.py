@@ -1,6 +1,8 @@
 """The write interface of the ledger, the database of decisions and current state.
 
-The processing service commits each batch in one fenced transaction. In stored names, `seat` means a ticket.
+The processing service reads commands from a partitioned log. Each command yields a decision (its outcome) and
+facts (the resulting state changes). A batch is committed in one transaction, which fails if another process
+has taken over the partition. In stored names, `seat` means a ticket.
 """
 
 from __future__ import annotations
@@ -63,15 +65,17 @@ class EventRow:
 
     event: Event
     next_seat: int
+    """The next ticket number."""
     code_uses: dict[str, int]
 
 
 @dataclass(slots=True)
 class PoolRow:
-    """A pool's numbers after a batch. The ledger itself computes and checks the ceiling:
+    """The capacity and usage of a pool (seats shared by ticket types) after a batch.
 
-    ceiling' = max(capacity', min(ceiling, taken')), CHECK taken' ≤ ceiling'. A batch has at most one change
-    of an event's capacity, as its first command, so this rule needs no history.
+    To prevent overselling, the ledger computes `ceiling = max(capacity, min(old ceiling, taken))` and checks
+    `taken <= ceiling`. An event's capacity changes only in a batch's first command, so this rule needs no
+    history.
     """
 
     event: str
@@ -240,11 +244,11 @@ class Ledger(Protocol):
         ...
 
     async def head(self, partition: int) -> Head | None:
-        """The state of the partition; None if it never had an owner."""
+        """Return the state of the partition; None if it never had an owner."""
         ...
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        """Committed facts with a greater sequence number, in order."""
+        """Return committed facts with a greater sequence number, in order."""
         ...
 
     async def relayed(
@@ -265,7 +269,7 @@ class Ledger(Protocol):
         reminders: bool = True,
         outlasting: bool = False,
     ) -> list[Due]:
-        """Work that is due before `before_ms`, by time.
+        """Return work that is due before `before_ms`, by time.
 
         This is: holds of registrations and add-ons past their deadline whose full duration has also passed
         since their commit, by the ledger's clock; open or closed events that ended; with `reminders` also
@@ -275,7 +279,7 @@ class Ledger(Protocol):
         ...
 
     async def now_ms(self) -> int:
-        """The time of the ledger's clock, which other processes share."""
+        """Return the time of the ledger's clock, which other processes share."""
         ...
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
@@ -286,8 +290,9 @@ class Ledger(Protocol):
         ...
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
-        """The key ids of all decisions before an offset that name this person in this event, whatever their
-        outcome: the keys of all payloads that ever were theirs."""
+        """Return the ids of all encryption keys used for a person in an event before an offset, whatever
+        the outcome of the commands.
+        """
         ...
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
@@ -298,8 +303,9 @@ class Ledger(Protocol):
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
-        """Up to `limit` decisions after `after_offset` and before `before_ms` (log time) that name keys and
-        are refused, duplicate, key reused or quarantined, in order. The keys may be in use elsewhere."""
+        """Return up to `limit` decisions after `after_offset` and before `before_ms` (log time) that name
+        keys and are refused, duplicate, key reused or quarantined, in order. The keys may be in use
+        elsewhere."""
         ...
 
     async def close(self) -> None:
@@ -318,5 +324,5 @@ class LedgerRows(Protocol):
         ...
 
     async def quarantined(self, partition: int) -> dict[int, str]:
-        """The offset and reason of each quarantined record, which a replay needs as input."""
+        """Return the offset and reason of each quarantined record, which a replay needs as input."""
         ...

@@ -80,7 +80,7 @@ class Log(Protocol):
         ...
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Up to `max_records` durable records from `offset` on, in order.
+        """Return up to `max_records` durable records from `offset` on, in order.
 
         Waits up to `wait_s` for the first; empty if none arrives. The size is limited too, but there is at
         least one record if one exists. Raises `Mismatch` for an offset before the first, `LogBehind` for one

@@ -22,18 +22,18 @@ class Role(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A member of an organizer. `address` is the keyed hash of the e-mail address, empty without one.
-
-    `sealed` has name and address, encrypted. `events` limits the member to these events; empty is all.
-    """
+    """A member of an organizer's team."""
 
     id: str
     organizer: str
     role: Role
     created_ms: int
     address: str = ""
+    """The keyed hash of the e-mail address, or empty if the member has no address."""
     sealed: bytes = b""
+    """The encrypted name and e-mail address."""
     events: tuple[str, ...] = ()
+    """The ids of the events that the member may access. Empty means all events."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,19 +64,19 @@ class Members(Protocol):
         ...
 
     async def member(self, member: str) -> Member | None:
-        """The member with this id."""
+        """Return the member with this id."""
         ...
 
     async def members(self, organizer: str) -> list[Member]:
-        """An organizer's members, oldest first."""
+        """Return an organizer's members, oldest first."""
         ...
 
     async def by_address(self, address: str) -> list[Member]:
-        """The members with this address, in all organizers."""
+        """Return the members with this address, in all organizers."""
         ...
 
     async def has_any(self) -> bool:
-        """Whether there is any member."""
+        """Return whether there is any member."""
         ...
 
     async def remove(self, member: str) -> bool:
@@ -88,7 +88,7 @@ class Members(Protocol):
         ...
 
     async def sign_in(self, token: str) -> SignIn | None:
-        """The link with this token, which may have expired."""
+        """Return the link with this token, which may have expired."""
         ...
 
     async def use_sign_in(self, token: str) -> bool:
@@ -100,11 +100,11 @@ class Members(Protocol):
         ...
 
     async def session(self, token: str) -> Session | None:
-        """The session with this token, unless it was ended."""
+        """Return the session with this token, unless it was ended."""
         ...
 
     async def sessions(self, member: str) -> list[Session]:
-        """A member's sessions, the last used first."""
+        """Return a member's sessions, the last used first."""
         ...
 
     async def seen(self, token: str, seen_ms: int) -> None:

@@ -24,7 +24,7 @@ async def read_pages(
     cursor_of: Callable[[_Row], _Cursor],
     size: int | None = None,
 ) -> AsyncIterator[list[_Row]]:
-    """The pages of `read(cursor, size)`, none of them empty. Other tasks run between two pages."""
+    """Yield the pages of `read(cursor, size)`, none of them empty. Other tasks run between two pages."""
     size = size or limits.PAGE_MAX_ROWS
     while page := await read(cursor, size):
         yield page

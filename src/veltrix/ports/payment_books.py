@@ -48,14 +48,17 @@ class Payout:
 
 @dataclass(frozen=True, slots=True)
 class KnownPayment:
-    """A payment that was made. `payment` is our id, if it is one of ours. `refunded_minor` is what went back
-    or is on its way; None if the key may not read it. `return_url` and `title` are those of its `Opening`,
-    and `reference` is as in `ProviderPayment`. Texts are empty if the provider does not have them."""
+    """A completed payment in the provider's records. Text fields are empty if the provider lacks them.
+
+    `return_url` and `title` come from the payment's `Opening`, and `reference` is as in `ProviderPayment`.
+    """
 
     id: str
     payment: str
+    """Veltrix's id of the payment, if Veltrix created it."""
     paid_minor: int
     refunded_minor: int | None
+    """The sum of completed and pending refunds, or None if the API key may not read it."""
     currency: str
     at_ms: int
     disputed: bool = False
@@ -75,7 +78,7 @@ class PaymentBooks(Protocol):
         ...
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        """The payout with this id."""
+        """Return the payout with this id."""
         ...
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
@@ -86,11 +89,11 @@ class PaymentBooks(Protocol):
         ...
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
-        """The money on the account by currency, including what is not yet available for payouts."""
+        """Return the money on the account by currency, including what is not yet available for payouts."""
         ...
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
-        """Everything that has changed the balances since this time, including payouts."""
+        """Return everything that has changed the balances since this time, including payouts."""
         ...
 
     async def payments(
@@ -113,4 +116,4 @@ class WithoutBalance(WithoutSetup):
 
 
 class BookedProvider(PaymentProvider, PaymentBooks, PaymentSetup, Protocol):
-    """A provider with its books."""
+    """The complete provider interface: payments, accounting data and account setup."""

@@ -103,16 +103,17 @@ class Detour(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Movement:
-    """Money that moved on the account, in the currency of its payout; negative if it left. `fee_minor` is
-    what the provider keeps of it, or besides. `payment` is our id of the payment, if it is one of ours."""
+    """A transaction on the provider account, in the payout currency. Outgoing amounts are negative."""
 
     id: str
     kind: MovementKind
     amount_minor: int
     fee_minor: int
+    """The provider's fee, which is not yet deducted from `amount_minor`."""
     currency: str
     at_ms: int
     payment: str = ""
+    """Veltrix's id of the payment, if Veltrix created it."""
     detour: Detour | None = None
 
     @property
@@ -122,27 +123,28 @@ class Movement:
 
 @dataclass(frozen=True, slots=True)
 class ProviderAccount:
-    """An organizer's account. `secret` is its API key, `notice_secret` signs the provider's notices, and
-    `methods` are the ways to pay that its page offers, by the provider's names. `books_secret` reads payouts,
-    if the API key cannot."""
+    """The credentials and settings of an organizer's provider account. `secret` is the API key."""
 
     secret: str
     notice_secret: str = ""
+    """The secret that signs the provider's webhooks."""
     methods: tuple[str, ...] = ()
+    """The payment methods of the checkout page, by the provider's names."""
     books_secret: str = ""
+    """A separate credential for reading payouts, if the API key cannot read them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Opening:
-    """A payment to open. `id` is ours: opening it twice gives the same payment, or another one that nobody
-    has seen. `attempt` rises after an unknown outcome.
-
-    The amount is in minor units as ISO 4217 counts them. `closes_ms` is when it should end by itself.
-    With `only_method`, no other method is offered, even if the provider refuses that one.
-    """
+    """A request to create a checkout. The amount is in ISO 4217 minor units."""
 
     id: str
+    """Veltrix's payment id.
+
+    Repeating the request returns the same checkout, or a checkout that nobody has seen.
+    """
     attempt: int
+    """A counter that is incremented after an unknown outcome."""
     amount_minor: int
     currency: str
     title: str
@@ -152,36 +154,38 @@ class Opening:
     cancel_url: str
     notice_url: str
     closes_ms: int
+    """When the checkout should expire."""
     only_method: str = ""
+    """If set, the only payment method to offer, with no fallback if the provider refuses it."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProviderPayment:
-    """A payment as the provider sees it. `id` is the provider's, `url` its page while it is open.
-
-    Of a payment that was made, `reference` is what refunds name, and `fee_minor` what the provider keeps;
-    None if it does not say yet. `disputed`: whoever paid wants the money back from their bank, which took
-    `withdrawn_minor` for now or for good. `refunded_minor` is the sum of the refunds that have not failed;
-    None if the key may not read it here. `respond_by_ms` is the deadline of a dispute that awaits the
-    organizer's response, or 0. `movements` are those of the payment and its disputes, if the provider
-    includes them. `is_test` is None if the provider does not say. At `test_url`, the organizer can dispute a
-    test payment.
-    """
+    """A payment as reported by the provider, under the provider's `id`."""
 
     id: str
     state: ProviderPaymentState
     url: str = ""
+    """The checkout page, while the payment is open."""
     reference: str = ""
+    """The identifier by which refunds refer to the completed payment."""
     paid_minor: int = 0
     fee_minor: int | None = None
+    """The provider's fee, or None if it is not known yet."""
     disputed: bool = False
     withdrawn_minor: int = 0
+    """The amount that the payer's bank took back in a dispute, provisionally or finally."""
     refunded_minor: int | None = None
+    """The sum of the refunds that have not failed, or None if the API key may not read it here."""
     respond_by_ms: int = 0
+    """The deadline for the organizer's response to a dispute, or 0."""
     dispute_status: DisputeStatus | None = None
     movements: tuple[Movement, ...] = ()
+    """The transactions of the payment and its disputes, if the provider includes them."""
     is_test: bool | None = None
+    """Whether this is a test payment, or None if the provider does not say."""
     test_url: str = ""
+    """A page on which the organizer can dispute a test payment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,28 +203,31 @@ class RefundOrder:
 
 @dataclass(frozen=True, slots=True)
 class ProviderRefund:
-    """A refund as the provider sees it. `detail` says why it failed, in the provider's words. `order`
-    is the id of our `RefundOrder`; empty if somebody else made the refund. `awaits_balance`: the provider has
-    taken the order, but sends nothing until the account has enough money."""
+    """A refund as reported by the provider."""
 
     id: str
     state: RefundState
     detail: str = ""
+    """The provider's reason for a failure."""
     amount_minor: int = 0
     order: str = ""
+    """The id of the `RefundOrder`, or empty if the refund was made outside Veltrix."""
     at_ms: int = 0
     awaits_balance: bool = False
+    """Whether the provider has queued the refund until the account has enough funds."""
 
 
 @dataclass(frozen=True, slots=True)
 class AccountFound:
-    """What a valid key belongs to. `test`: nobody pays real money. `restricted`: it cannot do everything.
-    `id` is the provider's, if the key may read it."""
+    """The provider account that a valid API key belongs to."""
 
     name: str
     test: bool
+    """Whether the key is a test key, which moves no real money."""
     restricted: bool = True
+    """Whether the key has limited permissions."""
     id: str = ""
+    """The provider's account id, if the key may read it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,11 +260,14 @@ class PaymentProvider(Protocol):
         ...
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
-        """All refunds of the payment with this reference, whoever made them, also failed ones."""
+        """Return all refunds of the payment with this reference, whoever made them, also failed ones."""
         ...
 
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
-        """Cancel a refund that waits for balance, by the provider's id. Raises `Rejected` if it cannot."""
+        """Cancel a refund that is queued for lack of funds, by the provider's id.
+
+        Raises `Rejected` if impossible.
+        """
         ...
 
     async def check(self, account: ProviderAccount) -> AccountFound:

@@ -53,7 +53,7 @@ class PaymentSetup(Protocol):
         ...
 
     def intercepted(self, interceptor: Interceptor) -> Self:
-        """The same provider and connections, with all requests passing through the interceptor."""
+        """Return the same provider and connections, with all requests passing through the interceptor."""
         ...
 
 

@@ -52,25 +52,25 @@ class Pending(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PeopleQuery:
-    """A search among the registrations that `wanted` selects. All words of `text` must occur, in any order.
-
-    `answer` is the key of a question and the answer that was given to it, or "" for none; `metadata` is a key
-    of the organizer's own data and its text, or "" for none. `tags`: those with
-    one of them. `registrations`: only these. `mail_returned`: only people whose mail came back.
-    `twice`: only those with more than one active registration. Skips the first `offset` registrations and
-    returns at most `limit`, or all without one.
-    """
+    """A search among the registrations that match the filter `wanted`, paged by `offset` and `limit`."""
 
     wanted: Filter
     text: str = ""
+    """Words that must all occur, in any order."""
     offset: int = 0
     limit: int | None = None
     answer: tuple[str, str] | None = None
+    """A (question key, answer) pair to match. An empty answer matches an unanswered question."""
     tags: tuple[str, ...] = ()
+    """Tags of which a registration must have at least one."""
     registrations: frozenset[str] | None = None
+    """The registration ids to which the search is limited."""
     mail_returned: bool = False
+    """Whether to select only people whose mail bounced."""
     twice: bool = False
+    """Whether to select only people with several active registrations."""
     metadata: tuple[str, str] | None = None
+    """A (metadata key, value) pair to match. An empty value matches a missing key."""
     suspicious: str = ""
     """Only the orders of the `SuspiciousGroup` with this id; "true" for all groups."""
     pending: Pending | None = None
@@ -104,17 +104,20 @@ class PeopleFound:
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """An event's statistics. `counted` has a count by key for each of `COUNTED`, `hours` the registrations by
-    the hour in which they came, counted from 1970, and `tickets` how many tickets these have now.
+    """An event's statistics.
 
-    `registrations` are counted by status, `taken`, `waiting` and `checked_in` tickets by category, `payments`
-    by state, and `money` is in minor units: `paid`, `due`, `refund` and `returned`. `received` is what is
-    left of payments, by source. `with_ticket` has the active registrations that have a ticket of a category.
-    `entered` has the tickets that undecided entries ask for. `complete` is as in `PeopleFound`.
-    `transfer_hours` has the holds for a bank transfer, by the hour in which they end.
-    `practice` has the `tickets` and the `paid` money of test orders, which the other counts include.
-    `tags` has how many registrations have a tag, and `metadata` how many have an entry with this key.
-    `mail_returned` counts those whose mail came back, and `twice` those of people who have several.
+    Hours are numbered from the Unix epoch, and `complete` is as in `PeopleFound`.
+
+    `counted` holds these counters:
+
+    - `registrations`, `payments`: registrations by status, and by payment state.
+    - `taken`, `waiting`, `checked_in`: tickets by ticket type.
+    - `entered`: tickets requested by undecided draw entries, by ticket type.
+    - `with_ticket`: active registrations by ticket type.
+    - `money`: amounts in minor units, such as `paid`, `due`, `refund` and `returned`.
+    - `received`: amounts received, by payment source.
+    - `transfer_hours`: reservations that await a bank transfer, by the hour of their deadline.
+    - `practice`: the `tickets` and `paid` amount of test mode orders, which the other counters include.
     """
 
     COUNTED: ClassVar = (
@@ -124,19 +127,25 @@ class Totals:
 
     counted: dict[str, dict[str, int]]
     hours: dict[int, int]
+    """The number of registrations by hour of arrival."""
     complete: bool
     tickets: dict[int, int] = field(default_factory=dict)
+    """The current number of tickets, by the hour in which their registration arrived."""
     tags: dict[str, int] = field(default_factory=dict)
+    """The number of registrations with each tag."""
     metadata: dict[str, int] = field(default_factory=dict)
+    """The number of registrations with each metadata key."""
     mail_returned: int = 0
+    """The number of registrations whose mail bounced."""
     twice: int = 0
+    """The number of active registrations whose contact has several."""
     suspicious: Sequence[SuspiciousGroup] = ()
 
 
 @dataclass(slots=True)
 class Standing:
-    """Counts of people: with a seat (`places`), of those still `unpaid` or only held, and `waiting` for a
-    seat.
+    """The number of people with a seat (`places`), with an unpaid or only reserved seat, and on the
+    waitlist.
     """
 
     places: int = 0
@@ -157,13 +166,16 @@ class Sales(Standing):
 
 @dataclass(slots=True)
 class Answered:
-    """The answers to a question: how many people gave any, how many different ones there are, and the most
-    frequent ones with their people. `sum` adds up the numbers of those who have a place."""
+    """The statistics of one form question."""
 
     people: Standing
+    """The number of people who answered."""
     different: int
+    """The number of distinct answers."""
     answers: list[tuple[str | int | float, Standing]]
+    """The most frequent answers with their counts."""
     sum: int | float = 0
+    """The sum of the numeric answers of people with a seat."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,10 +229,12 @@ class Movements:
 
 @dataclass(frozen=True, slots=True)
 class GuestList:
-    """Who is registered, by the hashes of contacts and guests and by the numbers of invitations, as text.
-    `active` has the id of a registration, and `cancelled_ms` the log time at which a cancelled one changed
-    last; `expired_ms` is the same for expired ones. Applications are left out: anybody can apply under any
-    address. `complete` is as in `PeopleFound`."""
+    """An event's registrations, keyed by the address hashes of contacts and guests and by invitation number.
+
+    `active` maps each key to a registration id. `cancelled_ms` and `expired_ms` map it to the time of the
+    last change of a cancelled or expired registration. Applications are omitted, because anybody can apply
+    under any address. `complete` is as in `PeopleFound`.
+    """
 
     active: dict[str, str] = field(default_factory=dict)
     cancelled_ms: dict[str, int] = field(default_factory=dict)
@@ -230,19 +244,19 @@ class GuestList:
     def add(self, registration: Registration) -> None:
         if registration.is_application:
             return
-        names = [
+        keys = [
             registration.person,
             *(ticket.person for ticket in registration.seats if ticket.active and ticket.person),
         ]
         if registration.invitation is not UNSET:
-            names.append(str(registration.invitation))
-        for name in names:
+            keys.append(str(registration.invitation))
+        for key in keys:
             if registration.status in ACTIVE:
-                self.active[name] = registration.id
+                self.active[key] = registration.id
             elif registration.status is RegistrationStatus.CANCELLED:
-                self.cancelled_ms[name] = max(registration.changed_ms, self.cancelled_ms.get(name, 0))
+                self.cancelled_ms[key] = max(registration.changed_ms, self.cancelled_ms.get(key, 0))
             elif registration.status is RegistrationStatus.EXPIRED:
-                self.expired_ms[name] = max(registration.changed_ms, self.expired_ms.get(name, 0))
+                self.expired_ms[key] = max(registration.changed_ms, self.expired_ms.get(key, 0))
 
 
 class PeopleSearch(Protocol):
@@ -264,7 +278,7 @@ class PeopleSearch(Protocol):
         ...
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """An event's payments and refunds. Raises `Unavailable`."""
+        """Return an event's payments and refunds. Raises `Unavailable`."""
         ...
 
     async def guest_list(self, event: str) -> GuestList:

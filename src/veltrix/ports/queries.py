@@ -1,6 +1,7 @@
 """Read-only queries on the ledger, the database of events, registrations and decisions.
 
-A pool is a capacity that ticket types draw from; `category` fields hold the key of a ticket type.
+A decision is the outcome of a command from the partitioned log, and facts are the resulting state changes. A
+pool is a capacity that ticket types share. `category` fields hold the key of a ticket type.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class PoolView:
 def pool_views(
     event: Event, rows: Iterable[tuple[str, int, int]]
 ) -> tuple[tuple[PoolView, ...], dict[str, int]]:
-    """The `pools` and `slots_taken` of an `EventView`, from the stored (key, capacity, taken)."""
+    """Return the `pools` and `slots_taken` of an `EventView`, from the stored (key, capacity, taken)."""
     pools, slots_taken = {}, {}
     for key, capacity, taken in rows:
         if not is_slot_key(key):
@@ -70,23 +71,22 @@ class EventView:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Selects registrations of an event that meet all conditions.
-
-    `person` is the contact, and `guest` an attendee with an own address, both as keyed hash. `payments`:
-    their state of payment. `category` and `addon`: a ticket or add-on that was not cancelled.
-    `waiting_addons`: only those that have a seat and wait for an add-on. `checked_in`: whether somebody was
-    checked in with one of their tickets.
-    """
+    """A filter for an event's registrations. All given conditions must hold."""
 
     event: str
     statuses: frozenset[RegistrationStatus] | None = None
     person: str | None = None
+    """The keyed hash of the contact's address."""
     guest: str | None = None
+    """The keyed hash of an attendee's own address."""
     payments: frozenset[PaymentState] | None = None
     category: str | None = None
+    """A ticket type of which the registration has an active ticket. `addon` works the same way."""
     waiting_addons: bool = False
+    """Whether to select only registrations that have a seat and are waitlisted for an add-on."""
     addon: str | None = None
     checked_in: bool | None = None
+    """Whether any of the registration's tickets is checked in."""
 
     @property
     def reads_tickets(self) -> bool:
@@ -95,7 +95,7 @@ class Filter:
         return self.waiting_addons or any(condition is not None for condition in conditions)
 
     def matches(self, registration: Registration) -> bool:
-        """Whether a registration of the event meets the conditions."""
+        """Return whether a registration of the event meets the conditions."""
         return (
             registration.status is not RegistrationStatus.DELETED
             and (self.statuses is None or registration.status in self.statuses)
@@ -120,19 +120,19 @@ class Queries(Protocol):
     and registrations are left out."""
 
     async def event(self, event: str) -> EventView | None:
-        """One event with its numbers."""
+        """Return one event with its numbers."""
         ...
 
     async def open_event_ids(self, limit: int) -> list[str]:
-        """The ids of the open events of all organizers, by their end and then by id."""
+        """Return the ids of the open events of all organizers, by their end and then by id."""
         ...
 
     async def pending_draws(self) -> list[Event]:
-        """All events with a pending draw, by id. It searches every open or closed event."""
+        """Return all events with a pending draw, by id. It searches every open or closed event."""
         ...
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
-        """The organizer's event with that slug."""
+        """Return the organizer's event with that slug."""
         ...
 
     async def organizers(self, limit: int) -> list[str]:
@@ -140,7 +140,7 @@ class Queries(Protocol):
         ...
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        """The organizer's events with an id greater than `after` ("" from the start), by id."""
+        """Return the organizer's events with an id greater than `after` ("" from the start), by id."""
         ...
 
     async def event_ids(self, organizer: str) -> list[str]:
@@ -152,12 +152,13 @@ class Queries(Protocol):
         ...
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
-        """Registrations with an arrival number greater than `after` (-1 from the start), by arrival."""
+        """Return registrations with an arrival number greater than `after` (-1 from the start), by
+        arrival."""
         ...
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
-        """The entries on the list of the event's draw by registration, deleted ones too, in any order. Other
-        tasks run meanwhile. It has no pages, because a running draw changes the arrival numbers."""
+        """Return the entries on the list of the event's draw by registration, deleted ones too, in any order.
+        Other tasks run meanwhile. It has no pages, because a running draw changes the arrival numbers."""
         ...
 
     async def taken_seats(self, event: str) -> dict[str, int]:
@@ -165,7 +166,7 @@ class Queries(Protocol):
         ...
 
     async def waiting_ahead(self, registration: Registration) -> int:
-        """How many registrations on its event's waitlist arrived before it."""
+        """Return how many registrations on its event's waitlist arrived before it."""
         ...
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
@@ -177,22 +178,22 @@ class Queries(Protocol):
         ...
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
-        """The first decision of a command, with the fact that answers it."""
+        """Return the first decision of a command, with the fact that answers it."""
         ...
 
     async def history(
         self, event: str, person: str, after: int, limit: int
     ) -> list[tuple[Decision, NumberedFact | None]]:
-        """All decisions after the offset `after` that name this person in this event, whatever their outcome,
-        by offset, each with the fact that answers it."""
+        """Return all decisions after the offset `after` that name this person in this event, whatever their
+        outcome, by offset, each with the fact that answers it."""
         ...
 
     async def head(self, partition: int) -> Head | None:
-        """The state of a partition."""
+        """Return the state of a partition."""
         ...
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        """Committed facts with a greater sequence number, in order."""
+        """Return committed facts with a greater sequence number, in order."""
         ...
 
     async def facts_of(
@@ -202,8 +203,8 @@ class Queries(Protocol):
         ...
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
-        """When the decision of an offset was committed, by the ledger's clock, and when the fact `seq` was
-        published, in ms. None if that has not happened, or an older version did not record it."""
+        """Return when the decision of an offset was committed, by the ledger's clock, and when the fact `seq`
+        was published, in ms. None if that has not happened, or an older version did not record it."""
         ...
 
     async def barrier(self) -> None:

@@ -41,15 +41,16 @@ class Ports:
 
 @dataclass(frozen=True, slots=True)
 class NotificationPorts:
-    """What registration needs to manage notifications. `secret_key` (32 bytes) encrypts secrets and mails for
-    the notification service. `carried_out` belongs to the store of `deliveries`."""
+    """The ports through which the registration service manages mails and webhooks."""
 
     notification_settings: NotificationSettingsStore
     deliveries: Deliveries
     destinations: Destinations
     secret_key: bytes
+    """The 32-byte key that encrypts secrets and mails for the notification service."""
     previews: Previews
     carried_out: ActionProgress
+    """The progress of queued admin actions, read from the same store as `deliveries`."""
     mail_servers: MailServers
     mail_budget: MailBudget = UNLIMITED
     """The sending limit of the deployment's own mail server."""

@@ -1,4 +1,8 @@
-"""Reads samples of the ledger to check its invariants. Each is one snapshot with a limited cost."""
+"""Bounded snapshot reads with which the invariant checker samples the ledger (the main database).
+
+The samples show whether a pool (a capacity shared by ticket types) matches its tickets, and whether decisions
+(command outcomes) and facts (state changes) are numbered without gaps.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +17,7 @@ class PoolNumbers(NamedTuple):
     capacity: int
     taken: int
     ceiling: int
+    """The most seats that may be taken: the capacity, or what was taken before it was lowered."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,17 +57,17 @@ class Samples(Protocol):
     """Reads for the checker. Every method raises `Unavailable` if the ledger cannot be read now."""
 
     async def events(self, after: str, limit: int) -> list[str]:
-        """Ids of events greater than `after` ("" from the start), in order."""
+        """Return ids of events greater than `after` ("" from the start), in order."""
         ...
 
     async def balance(self, event: str) -> Balance | None:
-        """An event's numbers; None if there is no such event."""
+        """Return an event's numbers; None if there is no such event."""
         ...
 
     async def decisions(self, partition: int, most: int) -> Run | None:
-        """The last `most` decisions by offset; None if the partition never had an owner."""
+        """Return the last `most` decisions by offset; None if the partition never had an owner."""
         ...
 
     async def facts(self, partition: int, most: int) -> Run | None:
-        """The last `most` facts by sequence number; None if the partition never had an owner."""
+        """Return the last `most` facts by sequence number; None if the partition never had an owner."""
         ...

@@ -30,7 +30,7 @@ class ClusterSettings(Protocol):
     what it can apply."""
 
     async def get(self) -> SettingsDocument:
-        """The current version, read linearizably."""
+        """Return the current version, read linearizably."""
         ...
 
     async def set(self, document: SettingsDocument) -> None:
@@ -42,15 +42,15 @@ class ClusterSettings(Protocol):
         ...
 
     async def version(self, number: int) -> SettingsDocument | None:
-        """A version of the history; None if it does not exist or is not kept any more."""
+        """Return a version of the history; None if it does not exist or is not kept any more."""
         ...
 
     async def history(self) -> list[SettingsDocument]:
-        """The newest versions, newest first; at most `limits.SETTINGS_HISTORY_MAX`."""
+        """Return the newest versions, newest first; at most `limits.SETTINGS_HISTORY_MAX`."""
         ...
 
     def watch(self) -> AsyncIterator[SettingsDocument]:
-        """The current version, then each later one; a version that is quickly replaced may be skipped.
+        """Return the current version, then each later one; a version that is quickly replaced may be skipped.
         Continues after outages without an error, and ends when the settings are closed."""
         ...
 

@@ -8,7 +8,7 @@ _NO_KEY_USAGE: Final = ("does not include key usage extension", "without key usa
 
 
 def ca_remedy(error: BaseException) -> str:
-    """How to repair a CA certificate that lacks its key usage; empty for other errors.
+    """Return how to repair a CA certificate that lacks its key usage; empty for other errors.
 
     `openssl req -x509` makes such certificates, and Python accepted them before 3.13.
     """
@@ -18,5 +18,5 @@ def ca_remedy(error: BaseException) -> str:
 
 
 def explain_tls_error(error: Exception) -> str:
-    """The error's own text, and the remedy if there is one."""
+    """Return the error's own text, and the remedy if there is one."""
     return "; ".join(filter(None, (str(error), ca_remedy(error))))

@@ -15,11 +15,11 @@ class Vault(Protocol):
         ...
 
     async def keys(self, key_ids: Sequence[str]) -> dict[str, bytes]:
-        """The keys that still exist among `key_ids`."""
+        """Return the keys that still exist among `key_ids`."""
         ...
 
     async def existing(self, key_ids: Sequence[str]) -> set[str]:
-        """Which of `key_ids` still exist. Works for those who may not read keys too."""
+        """Return which of `key_ids` still exist. Works for those who may not read keys too."""
         ...
 
     async def destroy(self, key_ids: Sequence[str]) -> None:

@@ -151,7 +151,7 @@ class PrintDesigns:
         return await self._save(request, event.id, body)
 
     async def find(self, event: Event) -> PrintDesign:
-        """The event's own design, else the organizer's, else the built-in default."""
+        """Return the event's own design, else the organizer's, else the built-in default."""
         event_design = await self._load(event.organizer, event.id)
         return event_design or await self._load(event.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
 

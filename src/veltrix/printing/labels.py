@@ -24,7 +24,7 @@ PAPER_PARAM: Final = QueryParam(
 
 
 def parse_paper(query: Mapping[str, str]) -> str:
-    """The chosen paper, as Typst calls it. Raises `Problem`."""
+    """Return the chosen paper, as Typst calls it. Raises `Problem`."""
     paper = _PAPERS.get(query.get("paper", "a4"))
     if paper is None:
         raise invalid_query("paper", "wrong_value", expected=", ".join(_PAPERS))
@@ -54,7 +54,7 @@ def _centred(
     rows: int,
     gap: tuple[float, float] = (0, 0),
 ) -> LabelSheet:
-    """A sheet whose labels have the same margin on both sides."""
+    """Return a sheet whose labels have the same margin on both sides."""
     across, down = label[0] + gap[0], label[1] + gap[1]
     left = (page[0] - across * columns + gap[0]) / 2
     top = (page[1] - down * rows + gap[1]) / 2
@@ -76,15 +76,15 @@ LABELS_PATTERN: Final = f"^({'|'.join(LABEL_SHEETS)}|[0-9]{{2,3}}x[0-9]{{2,3}})$
 
 
 def preview_sheet(sheet: LabelSheet) -> LabelSheet:
-    """A page with two labels of this size, one below the other."""
+    """Return a page with two labels of this size, one below the other."""
     gap = min(sheet.width, sheet.height) * 0.06
     page = (sheet.width + 2 * gap, 2 * sheet.height + 3 * gap)
     return _centred(page, (sheet.width, sheet.height), 1, 2, (0, gap))
 
 
 def find_label_sheet(name: str) -> LabelSheet | None:
-    """The sheet with this product number or, for a size in millimetres such as `90x55`, a page with one
-    label. None if the name is invalid."""
+    """Return the sheet with this product number or, for a size in millimetres such as `90x55`, a page with
+    one label. None if the name is invalid."""
     match = _SIZE.fullmatch(name)
     if match is None:
         return LABEL_SHEETS.get(name)

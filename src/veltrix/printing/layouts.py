@@ -41,10 +41,10 @@ class PrintLayouts:
         self, event: Event, design: CertificateDesign, paper: str, language: str
     ) -> dict[str, Any]:
         """Return the template data for certificates, with defaults for the design's empty texts."""
-        spec, words = event.spec, texts(language, "console")["certificates"]
+        spec, translations = event.spec, texts(language, "console")["certificates"]
         title = sanitize_multiline(spec.title.best(language))
         venue = sanitize_multiline(spec.venue.best(language)) if spec.venue else ""
-        text = design.text or words["text" if venue else "text_without_place"]
+        text = design.text or translations["text" if venue else "text_without_place"]
         for name, value in {
             "event": title,
             "dates": _format_date_range(spec, language),
@@ -56,15 +56,15 @@ class PrintLayouts:
             "title": title,
             "language": language,
             "paper": paper,
-            "heading": design.heading or words["heading"],
+            "heading": design.heading or translations["heading"],
             "text": text,
             "signer": design.signer or branding.name,
-            "place": words["place"],
+            "place": translations["place"],
             "logo": await self._load_logo(event) if design.logo else None,
         }
 
     def lists(self, event: Event, design: ListDesign, paper: str, language: str) -> dict[str, Any]:
-        spec, words = event.spec, texts(language, "console")["attendance"]
+        spec, translations = event.spec, texts(language, "console")["attendance"]
         question = next(
             (candidate for candidate in spec.form.questions if candidate.key == design.question), None
         )
@@ -72,14 +72,14 @@ class PrintLayouts:
             "title": sanitize_multiline(spec.title.best(language)),
             "language": language,
             "paper": paper,
-            "heads": [words["name"], words["ticket"], words["addons"]],
+            "heads": [translations["name"], translations["ticket"], translations["addons"]],
             "question": sanitize_multiline(question.label.best(language)) if question else None,
-            "signature": words["signature"] if design.signature else None,
+            "signature": translations["signature"] if design.signature else None,
             "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
         }
 
     async def _load_logo(self, event: Event) -> list[int] | None:
-        """The logo of the event's branding as a list of byte values, because template data is JSON."""
+        """Return the logo of the event's branding as a list of byte values, because template data is JSON."""
         branding = await self._brandings.find(event.organizer, event.id)
         content = await self._images.content(branding.logo) if branding.logo else None
         return None if content is None else list(content)

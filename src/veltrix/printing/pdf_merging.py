@@ -38,7 +38,7 @@ class PdfPart(msgspec.Struct):
 
 
 def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
-    """The objects of a PDF, renumbered from `first`. The PDF must be as Typst writes it, with one
+    """Return the objects of a PDF, renumbered from `first`. The PDF must be as Typst writes it, with one
     uncompressed cross-reference table."""
     start = _STARTXREF.search(pdf)
     table = None if start is None else _XREF_TABLE.match(pdf, int(start[1]))
@@ -89,7 +89,7 @@ class PdfMerger:
         return header + content
 
     def end(self) -> bytes:
-        """The last bytes to send: catalog, page tree, cross-reference table and trailer."""
+        """Return the last bytes to send: catalog, page tree, cross-reference table and trailer."""
         kids = b" ".join(b"%d 0 R" % number for number in self._page_trees)
         catalog = b"%d 0 obj\n<</Type/Catalog/Pages %d 0 R>>\nendobj\n" % (_CATALOG, _TREE)
         tree = b"%d 0 obj\n<</Type/Pages/Count %d/Kids[%b]>>\nendobj\n" % (_TREE, self.pages, kids)

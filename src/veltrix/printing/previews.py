@@ -83,7 +83,7 @@ class PrintPreviewOperations:
         return HttpResponse(200, await render_png(self._isolation, template, data, dpi), [], _PNG.encode())
 
     async def _badges(self, cached_event: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
-        """Two badges, one with a long name; one if there is only one person."""
+        """Return two badges, one with a long name; one if there is only one person."""
         badges = design.badges
         sheet = find_label_sheet(badges.labels)
         assert sheet is not None, "the design was checked"

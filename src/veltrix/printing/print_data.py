@@ -63,12 +63,12 @@ class AttendeePrintData:
         query: dict[str, str],
         fields: PrintedFields,
         language: str,
-        give_way: Throttle,
+        throttle: Throttle,
     ) -> list[dict[str, Any]]:
-        """The tickets of the registrations that the query selects, by last name. Without `status`, only
-        confirmed ones.
+        """Return the template data of the selected tickets, sorted by last name.
 
-        Raises `Problem` if there are too many.
+        Without a `status` filter, only confirmed registrations are selected. Raises `Problem` for too many
+        tickets.
         """
         event, signer = cached_event.event, self._signer
         selection = {"status": RegistrationStatus.CONFIRMED.value} | {
@@ -82,13 +82,14 @@ class AttendeePrintData:
             tickets += printed_tickets(ticket_rows, event, fields, language)
             if len(tickets) > limits.PRINTED_MAX:
                 raise invalid_query("category", "many_printed", most=limits.PRINTED_MAX)
-            await give_way()
+            await throttle()
         return sorted(tickets, key=lambda ticket: last_name_sort_key(ticket["name"]))
 
     async def load_sample(
         self, cached_event: CachedEvent, fields: PrintedFields, language: str
     ) -> list[dict[str, Any]]:
-        """A few tickets to preview a design, the longest name first; a placeholder if the event has none."""
+        """Return a few tickets to preview a design, the longest name first; a placeholder if the event has
+        none."""
         event, queries = cached_event.event, self._queries
         confirmed = Filter(event.id, frozenset({RegistrationStatus.CONFIRMED}))
         result = await self._people.find(PeopleQuery(confirmed, limit=_SAMPLE_SIZE))
@@ -106,12 +107,12 @@ class AttendeePrintData:
 
 def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> dict[str, Any]:
     ticket_type = next(candidate for candidate in event.spec.categories if candidate.addon_to is None)
-    words = texts(language, "console")["print"]
+    translations = texts(language, "console")["print"]
     ticket = {
-        "name": words["sample"],
+        "name": translations["sample"],
         "ticket": sanitize_multiline(ticket_type.title.best(language)),
         "more": "",
-        "line": words["sample_answer"] if fields.question else "",
+        "line": translations["sample_answer"] if fields.question else "",
         "present": False,
     }
     return (
@@ -122,7 +123,7 @@ def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> d
 def printed_tickets(
     rows: Sequence[SeatRow], event: Event, fields: PrintedFields, language: str
 ) -> list[dict[str, Any]]:
-    """The template data of each ticket that is not cancelled."""
+    """Return the template data of each ticket that is not cancelled."""
     fmt = Formatter(language, event.spec.starts_ms())
     titles = {
         kind: sanitize_multiline(ticket_kind_label(event.spec, kind, fmt))
@@ -156,7 +157,7 @@ def printed_tickets(
 
 
 def _colour_fields(colour: str | None) -> dict[str, str]:
-    """A background colour, and white or black `ink` for text on it."""
+    """Return a background colour, and white or black `ink` for text on it."""
     if colour is None:
         return {}
     return {"colour": colour, "ink": "#ffffff" if contrast(colour, "#ffffff") >= _MIN_CONTRAST else "#000000"}

@@ -56,10 +56,9 @@ _SKIP: Final = QueryParam(
 
 
 class PrintOperations:
-    """The handlers that print PDFs.
+    """The HTTP handlers that render PDFs.
 
-    Like background jobs, they pause while registrations are arriving; `courtesy` creates the function that
-    waits.
+    `courtesy` creates a throttle, which pauses the rendering while new registrations are arriving.
     """
 
     def __init__(
@@ -147,12 +146,12 @@ class PrintOperations:
         )
         design = (await self._designs.find(cached_event.event)).certificates
         data = await self._layouts.certificates(cached_event.event, design, paper, language)
-        give_way = self._courtesy()
-        people = await self._people.load_selected(cached_event, query, PrintedFields(), language, give_way)
+        throttle = self._courtesy()
+        people = await self._people.load_selected(cached_event, query, PrintedFields(), language, throttle)
         if query["checked_in"] == "true":  # others of the same registration may not have come
             people = [person for person in people if person["present"]]
         return await self._render_response(
-            request, cached_event, "certificates", people, data, limits.BADGES_TOGETHER, give_way
+            request, cached_event, "certificates", people, data, limits.BADGES_TOGETHER, throttle
         )
 
     @Operation(
@@ -176,12 +175,12 @@ class PrintOperations:
         )
         design = (await self._designs.find(cached_event.event)).lists
         data = self._layouts.lists(cached_event.event, design, paper, language)
-        give_way = self._courtesy()
+        throttle = self._courtesy()
         people = await self._people.load_selected(
-            cached_event, query, PrintedFields(design.question), language, give_way
+            cached_event, query, PrintedFields(design.question), language, throttle
         )
         return await self._render_response(
-            request, cached_event, "attendance", people, data, limits.LISTED_TOGETHER, give_way
+            request, cached_event, "attendance", people, data, limits.LISTED_TOGETHER, throttle
         )
 
     async def _render_badges(
@@ -192,14 +191,18 @@ class PrintOperations:
         skip: int,
         ticket: str = "",
     ) -> Sendable:
-        """Render badges with the event's design and the query's overrides; with a `ticket`, only that one."""
+        """Render badges with the event's design and the query's overrides.
+
+        The first `skip` labels are left blank. If `ticket` is a ticket code, only that ticket's badge is
+        rendered.
+        """
         language = request.language
         design = _override_design(query, (await self._designs.find(cached_event.event)).badges)
         sheet = find_label_sheet(design.labels)
         assert sheet is not None, "the design was checked"
         fields = PrintedFields(design.question, design.codes or bool(ticket), design.colours)
-        give_way = self._courtesy()
-        people = await self._people.load_selected(cached_event, query, fields, language, give_way)
+        throttle = self._courtesy()
+        people = await self._people.load_selected(cached_event, query, fields, language, throttle)
         if ticket:
             people = [person for person in people if person.get("code") == ticket]
             if not people:
@@ -210,7 +213,7 @@ class PrintOperations:
         per_sheet = sheet.columns * sheet.rows
         part_size = -(-limits.BADGES_TOGETHER // per_sheet) * per_sheet
         data["skip"] = skip % per_sheet
-        return await self._render_response(request, cached_event, "badges", people, data, part_size, give_way)
+        return await self._render_response(request, cached_event, "badges", people, data, part_size, throttle)
 
     async def _render_response(
         self,
@@ -220,7 +223,7 @@ class PrintOperations:
         people: list[dict[str, Any]],
         data: dict[str, Any],
         part_size: int,
-        give_way: Throttle,
+        throttle: Throttle,
     ) -> Sendable:
         """Respond with a PDF, streamed in parts if there are more than `part_size` people."""
         name = f"{cached_event.event.spec.slug}-{template}"
@@ -236,14 +239,14 @@ class PrintOperations:
             for number, end in enumerate(ends)
         )
         return StreamingResponse(
-            lambda: render_pdf_in_parts(self._isolation, template, parts, give_way),
+            lambda: render_pdf_in_parts(self._isolation, template, parts, throttle),
             PDF.encode(),
             [pdf_disposition(name)],
         )
 
 
 def _override_design(query: dict[str, str], design: BadgeDesign) -> BadgeDesign:
-    """The design with the query's `labels` and `codes` applied. Raises `Problem`."""
+    """Return the design with the query's `labels` and `codes` applied. Raises `Problem`."""
     labels, codes = query.get("labels", design.labels), query.get("codes")
     if find_label_sheet(labels) is None:
         raise invalid_query("labels", "wrong_value", expected=f"{', '.join(LABEL_SHEETS)}, 90x55")

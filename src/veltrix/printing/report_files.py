@@ -1,5 +1,8 @@
-"""Downloads of an event's report: sales and answer counts as a workbook, and answer counts as a PDF, for
-example for a caterer."""
+"""Serves an event's report as files: sales and form answer counts as a workbook, and answer counts as a PDF,
+for example for a caterer.
+
+In the counts, `places` is the number of people with a seat, and `returned` the number of cancelled tickets.
+"""
 
 from __future__ import annotations
 
@@ -101,62 +104,74 @@ class ReportFileOperations:
     def _template_data(
         self, event: Event, report: Report, questions: list[QuestionTotals], language: str
     ) -> dict[str, Any]:
-        words, spec = texts(language, "documents")["report"], event.spec
+        translations, spec = texts(language, "documents")["report"], event.spec
         titles = {sales.category: sales.label for sales in report.tickets}
         now = format_instant(self._clock.now_ms(), spec.time_zone, language)
         return {
             "title": sanitize_multiline(spec.title.best(language)),
             "language": language,
             "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
-            "as_of": words["as_of"].format(time=now),
-            "who": words["with"].format(ticket=titles[report.category]) if report.category else "",
-            "heads": [words["answer"], words["places"], words["not_paid"], words["on_waitlist"]],
+            "as_of": translations["as_of"].format(time=now),
+            "who": translations["with"].format(ticket=titles[report.category]) if report.category else "",
+            "heads": [
+                translations["answer"],
+                translations["places"],
+                translations["not_paid"],
+                translations["on_waitlist"],
+            ],
             "questions": [
-                {"label": sanitize_multiline(question.label), "rows": list(_answer_rows(question, words))}
+                {
+                    "label": sanitize_multiline(question.label),
+                    "rows": list(_answer_rows(question, translations)),
+                }
                 for question in questions
             ],
         }
 
 
-def _answer_rows(question: QuestionTotals, words: Mapping[str, str]) -> Iterator[list[Any]]:
-    """A row with counts for each answer, then rows for unlisted answers, missing answers and the sum, where
-    they apply."""
+def _answer_rows(question: QuestionTotals, translations: Mapping[str, str]) -> Iterator[list[Any]]:
+    """Yield a row with counts for each answer, then rows for unlisted answers, missing answers and the sum,
+    where they apply."""
     for answer in question.answers:
         yield [sanitize_multiline(answer.label), answer.places, answer.unpaid, answer.waiting]
     if question.more:
-        yield [words["more"].format(count=question.more), None, None, None]
+        yield [translations["more"].format(count=question.more), None, None, None]
     unanswered = question.unanswered
     if unanswered is not None and unanswered.places + unanswered.waiting:
-        yield [words["unanswered"], unanswered.places, unanswered.unpaid, unanswered.waiting]
+        yield [translations["unanswered"], unanswered.places, unanswered.unpaid, unanswered.waiting]
     if question.sum is not None:
-        yield [words["total"], question.sum, None, None]
+        yield [translations["total"], question.sum, None, None]
 
 
 def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export.Sheet]:
-    """The three sheets: answers, sales by ticket, and sales by day."""
-    words = texts(language, "documents")["report"]
+    """Yield the three sheets: answers, sales by ticket, and sales by day."""
+    translations = texts(language, "documents")["report"]
     count_columns = [
-        Column(name, ColumnType.NUMBER, words[title])
+        Column(name, ColumnType.NUMBER, translations[title])
         for name, title in zip(_COUNT_COLUMNS, ("places", "not_paid", "on_waitlist"), strict=True)
     ]
     sales_columns = [
         *count_columns,
-        Column("returned", ColumnType.NUMBER, words["returned"]),
-        Column("price", ColumnType.PRICE, words["amount"]),
+        Column("returned", ColumnType.NUMBER, translations["returned"]),
+        Column("price", ColumnType.PRICE, translations["amount"]),
     ]
 
     def sheet(title: str, columns: list[Column], rows: list[list[Any]]) -> xlsx_export.Sheet:
-        spec = SheetSpec(columns, event.spec.time_zone, title=words[title], currency=report.currency)
+        spec = SheetSpec(columns, event.spec.time_zone, title=translations[title], currency=report.currency)
         return xlsx_export.Sheet(spec, _single_page(rows))
 
     answers = [
         [sanitize_multiline(question.label), *row]
         for question in report.questions
-        for row in _answer_rows(question, words)
+        for row in _answer_rows(question, translations)
     ]
     yield sheet(
         "answers",
-        [Column("question", title=words["question"]), Column("name", title=words["answer"]), *count_columns],
+        [
+            Column("question", title=translations["question"]),
+            Column("name", title=translations["answer"]),
+            *count_columns,
+        ],
         answers,
     )
     tickets = [
@@ -174,16 +189,16 @@ def _sheets(report: Report, event: Event, language: str) -> Iterator[xlsx_export
     yield sheet(
         "tickets",
         [
-            Column("name", title=words["ticket"]),
+            Column("name", title=translations["ticket"]),
             *sales_columns,
-            Column("tax", ColumnType.PRICE, words["tax"]),
+            Column("tax", ColumnType.PRICE, translations["tax"]),
         ],
         tickets,
     )
     days = [
         [day.day, day.places, day.unpaid, day.waiting, day.returned, day.amount_minor] for day in report.days
     ]
-    yield sheet("days", [Column("day", ColumnType.DAY, words["day"]), *sales_columns], days)
+    yield sheet("days", [Column("day", ColumnType.DAY, translations["day"]), *sales_columns], days)
 
 
 async def _single_page(rows: list[list[Any]]) -> AsyncIterator[list[list[Any]]]:

@@ -59,17 +59,17 @@ class RenderRequest(msgspec.Struct):
 
 
 async def render_png(isolation: Isolation, template: str, data: Mapping[str, Any], dpi: int) -> bytes:
-    """The first page as PNG. Raises `Problem`."""
+    """Return the first page as PNG. Raises `Problem`."""
     return await _render(isolation, RenderRequest(template, dict(data), dpi=dpi))
 
 
 async def render_pdf(isolation: Isolation, template: str, data: Mapping[str, Any]) -> bytes:
-    """A PDF made from a template. Raises `Problem`."""
+    """Return a PDF made from a template. Raises `Problem`."""
     return await _render(isolation, RenderRequest(template, dict(data)))
 
 
 async def render_pdf_in_parts(
-    isolation: Isolation, template: str, parts: Iterable[Mapping[str, Any]], give_way: Throttle
+    isolation: Isolation, template: str, parts: Iterable[Mapping[str, Any]], throttle: Throttle
 ) -> AsyncGenerator[bytes, None]:
     """Render and stream one PDF in parts, to limit memory use and the time to the first byte.
 
@@ -78,7 +78,7 @@ async def render_pdf_in_parts(
     merger = PdfMerger()
     for data in parts:
         request = RenderRequest(template, {**data, "first_page": merger.pages + 1}, merger.next_object)
-        await give_way()
+        await throttle()
         header, _, content = (await _render(isolation, request)).partition(b"\n")
         yield merger.add(msgspec.json.decode(header, type=PdfPart), content)
     yield merger.end()
@@ -97,12 +97,12 @@ async def _render(isolation: Isolation, request: RenderRequest) -> bytes:
 
 
 def pdf_response(content: bytes, name: str) -> HttpResponse:
-    """A response with a PDF that browsers display inline."""
+    """Return a response with a PDF that browsers display inline."""
     return HttpResponse(200, content, [pdf_disposition(name)], PDF.encode())
 
 
 def pdf_disposition(name: str) -> tuple[bytes, bytes]:
-    """The Content-Disposition header of an inline PDF."""
+    """Return the Content-Disposition header of an inline PDF."""
     return b"content-disposition", f'inline; filename="{name}.pdf"'.encode()
 
 
@@ -128,8 +128,8 @@ def font_folders() -> list[Any]:
 
 @cache
 def typst_compiler() -> Any:
-    """The compiler of this process, which reads the fonts once. Pass `sys_inputs` with each document, or it
-    keeps the previous ones."""
+    """Return the compiler of this process, which reads the fonts once. Pass `sys_inputs` with each document,
+    or it keeps the previous ones."""
     import typst
 
     return typst.Compiler(font_paths=font_folders(), ignore_system_fonts=True)

@@ -1,7 +1,9 @@
-"""Decides a batch of log records and collects the results in one ledger transaction, without I/O.
+"""Decides a batch of commands from the log and collects the results in one transaction, without I/O.
 
-Used by processing, the audit and the simulator. A record whose decision raises an exception is quarantined:
-refused, so that later records can proceed.
+Deciding a command applies the versioned business rules to the partition's in-memory state. It yields a
+decision (the outcome) and facts (the state changes), which the caller commits to the ledger, the main
+database. A record whose decision raises an exception is quarantined: it is refused, so that later records can
+proceed. The processor, the audit and the simulator use this module.
 """
 
 from __future__ import annotations
@@ -61,7 +63,9 @@ class Entry:
 
 @dataclass(slots=True)
 class Continuation:
-    """An event whose promotions or draw must be continued after the decision at `offset`."""
+    """An event whose waitlist promotions or ticket draw need a further command after the decision at
+    `offset`.
+    """
 
     organizer: str
     event: str
@@ -211,7 +215,7 @@ def collect_changes(
     decisions: list[Decision],
     facts: list[NumberedFact],
 ) -> Changes:
-    """The transaction for decisions whose facts have been applied to `state`."""
+    """Return the transaction for decisions whose facts have been applied to `state`."""
     changes = Changes(
         state.partition,
         term,
@@ -229,7 +233,8 @@ def collect_changes(
 
 
 def quarantine_reasons(reason: str) -> tuple[str, str]:
-    """The reasons to quarantine a record with, one after the other until the ledger accepts the decision.
+    """Return the two quarantine reasons to try: the plain reason, then a variant that drops the record's long
+    texts.
 
     The ledger stores the reason, so a replay makes the same decision.
     """
@@ -260,7 +265,7 @@ def forget_touched(state: PartitionState, most_events: int) -> None:
 
 
 def record_hash(value: bytes) -> str:
-    """The hash of the last decided record, which shows whether a ledger belongs to a log."""
+    """Return the hash of the last decided record, which shows whether a ledger belongs to a log."""
     return hashlib.blake2b(value, digest_size=16).hexdigest()
 
 
@@ -322,7 +327,9 @@ def _classify_error(error: Exception, state: PartitionState, entry: Entry, index
 
 
 def _asks_for_rules(state: PartitionState, entry: Entry) -> bool:
-    """Whether only the record asks for unknown rules. Then the partition keeps those that it has."""
+    """Return whether the record requests a rules upgrade while the partition's current rules are
+    supported.
+    """
     adopts = isinstance(entry.decoded, Envelope) and isinstance(entry.decoded.body, AdoptRules)
     return adopts and state.rules_version in RULES
 

@@ -1,7 +1,8 @@
-"""Repeats erasures after an older backup of the vault was restored.
+"""Repeats erasures of personal data after an older backup of the vault (the key store) was restored.
 
-Such a backup contains keys of people who were erased since. The log and the ledger know these erasures, so
-they are repeated before any data can be read.
+A person is erased by destroying the keys that encrypt their data, so an older backup brings erased data back.
+The command log and the ledger (the main database) still list the erasures, which are repeated before any data
+can be read.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ _PAGE: Final = 500
 async def erased_keys(
     ledger: Ledger, partitions: Iterable[int], before_offset: int | None = None
 ) -> AsyncIterator[list[str]]:
-    """The keys of all erased people (before an offset), one list for each erasure."""
+    """Yield the keys of all erased people (before an offset), one list for each erasure."""
     async for offset, event, person in all_erasures(ledger, partitions):
         if before_offset is None or offset < before_offset:
             yield await ledger.keys_of(event, person, offset)
 
 
 async def all_erasures(ledger: Ledger, partitions: Iterable[int]) -> AsyncIterator[tuple[int, str, str]]:
-    """The offset, event and person of each erasure, in the order of its partition."""
+    """Yield the offset, event and person of each erasure, in the order of its partition."""
     for partition in partitions:
         pages = read_pages(partial(ledger.erasures, partition), -1, lambda erasure: erasure[0])
         async for erasure in rows_of(pages):
@@ -66,7 +67,7 @@ async def count_restored_erased_keys(ledger: Ledger, vault: Vault, partitions: I
 
 
 async def _published_offset(ledger: Ledger, partition: int) -> int:
-    """The offset below which all facts are published, and so all erasures done."""
+    """Return the offset below which all facts are published, and so all erasures done."""
     head = await ledger.head(partition)
     if head is None:
         return 0
@@ -75,9 +76,9 @@ async def _published_offset(ledger: Ledger, partition: int) -> int:
 
 
 async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> dict[int, Envelope]:
-    """The erasures that the log has beyond the ledger, by offset.
+    """Return the erasure commands that are in the log but not yet decided, by offset.
 
-    Raises `Mismatch` when the log does not contain the ledger's next offset.
+    Raises `Mismatch` if the log does not contain the ledger's next offset.
     """
     head = await ledger.head(partition)
     first, end = await log.bounds(partition)

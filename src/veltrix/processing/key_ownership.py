@@ -6,7 +6,8 @@
 * A command that was not accepted owns the keys that it names, unless they have one of those owners: an
   automatic correction reuses the key of its invoice. Such abandoned keys are destroyed by relay and ticker.
 
-The first two kinds end by an erasure in the log, so `ops/vault_audit.py` can tell a deletion from a loss.
+Keys of people and invoices are destroyed through an erasure command in the log, so `ops/vault_audit.py` can
+distinguish a deleted key from a lost key.
 """
 
 from __future__ import annotations
@@ -28,10 +29,12 @@ def registered_offset(registration: Registration) -> int:
 
 
 async def abandoned_keys(ledger: Ledger, partition: int, unaccepted: Sequence[Decision]) -> list[str]:
-    """The keys that belong to nothing but these commands."""
-    subjects = {decision.subject for decision in unaccepted if is_id(REGISTRATION, decision.subject)}
-    stored = (await ledger.load(partition, Needs(registrations=subjects))).registrations.values()
-    in_use = {box.key_id for registration in stored if registration for box, _ in payloads_of(registration)}
+    """Return the ids of the keys that these unaccepted commands name and that no stored registration uses."""
+    registration_ids = {decision.subject for decision in unaccepted if is_id(REGISTRATION, decision.subject)}
+    stored = (await ledger.load(partition, Needs(registrations=registration_ids))).registrations.values()
+    in_use = {
+        payload.key_id for registration in stored if registration for payload, _ in payloads_of(registration)
+    }
     return [
         key_id
         for decision in unaccepted

@@ -1,4 +1,8 @@
-"""Reports each second how far behind every owned partition is, even while it cannot be decided."""
+"""Reports consumer lag metrics every second for each log partition that this process owns.
+
+It runs separately from the partitions' processors, so that the metrics stay current while processing is
+interrupted.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Loads what a batch of records needs before it is decided."""
+"""Loads the events, registrations and people that a batch of commands refers to.
+
+The business rules do no I/O, so the data must first be copied from the ledger (the main database) into the
+partition's in-memory state.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""Remembers the latest outage of the ledger or the log, so that the ticker extends the holds whose buyers
-could neither pay nor confirm in time."""
+"""Tracks the latest outage of the database or the command log.
+
+A hold reserves seats until a deadline. Buyers can neither pay nor confirm during an outage, so the scheduler
+(`ticker.py`) extends the affected holds instead of expiring them.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,9 @@ class LastOutage:
                 self._record(duration_ms)
 
     def affects(self, due: Due) -> bool:
-        """Whether this is a hold that ran out during the outage, or before its buyer could continue."""
+        """Return whether `due` is a hold that expired during or close to the outage and has not been
+        extended yet.
+        """
         return (
             due.hold_number > 0
             and self._ended_ms - self._began_ms >= limits.OUTAGE_MIN_MS

@@ -1,4 +1,10 @@
-"""Decides the commands of one partition: reads, decides, commits and replies, and handles failures."""
+"""The processing loop of one log partition: read commands, decide them, commit the results and reply.
+
+Decisions and facts (the resulting state changes) are committed to the ledger, the main database, and the
+relay then publishes the facts. The process owns the partition through a grant, whose term is a fencing token:
+the ledger rejects writes with an older term. A record that keeps failing is quarantined, which means refused,
+so that later records can proceed.
+"""
 
 from __future__ import annotations
 
@@ -60,10 +66,10 @@ class ProcessorMetrics(Protocol):
 
 @dataclass(slots=True)
 class Processor:
-    """Decides one partition while its grant is valid. `run` returns when asked to stop. It raises what ends
-    the ownership: `Fenced`, `Mismatch`, `Unavailable`, `RulesUnknown`.
+    """Processes one partition while its grant is valid.
 
-    `announced` has the term and offset that each message was last logged for, by partition.
+    `run` returns when asked to stop, and raises `Fenced`, `Mismatch`, `Unavailable` or `RulesUnknown` if it
+    cannot continue.
     """
 
     partition: int
@@ -80,9 +86,11 @@ class Processor:
     state: PartitionState | None = None
     stopping: bool = False
     announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
+    """The term and offset at which each (partition, message) was last logged, to avoid repeats."""
     turns: Turns = field(default_factory=Turns)
     _reading: asyncio.Task[None] | None = None
     _unknown_at: int = -1
+    """The offset of the last commit whose outcome was unknown, or -1."""
 
     def stop(self) -> None:
         """Let `run` end after the current batch."""
@@ -105,7 +113,7 @@ class Processor:
                     await self._handle((await self._read() or records) if has_waited else records)
 
     async def _read(self) -> Sequence[LogRecord]:
-        """The next records; none if there are none for a while, or when stopping."""
+        """Read the next records. Return an empty sequence on timeout or when stopping."""
         max_records = 1 if buggify("processor.short_batch") else self.batch_max
         offset = self._state().next_offset
         self._reading = task = asyncio.current_task()
@@ -282,18 +290,18 @@ class Processor:
     async def _quarantine(self, entry: Entry, why: str) -> None:
         """Refuse a record without deciding it. If the ledger rejects its texts, retry without them."""
         offset = entry.record.offset
-        refused: PortError | None = None
+        rejection: PortError | None = None
         for reason in quarantine_reasons(why):
             await self._take_over()
             try:
                 await self._commit([entry], {offset: reason})
             except Rejected as error:
-                refused = error
+                rejection = error
                 continue
             trace_id = trace_id_of(entry.record.trace)
             _log.error("quarantined", partition=self.partition, offset=offset, error=why, trace_id=trace_id)
             return
-        raise Unavailable(f"record {offset} cannot even be set aside: {refused}") from refused
+        raise Unavailable(f"record {offset} cannot even be set aside: {rejection}") from rejection
 
     async def _commit(self, entries: Sequence[Entry], quarantined: dict[int, str]) -> None:
         state = self._state()

@@ -1,7 +1,9 @@
-"""Publishes committed facts in order, at least once, and destroys the keys of erased people.
+"""Publishes committed facts (state changes) in order and at least once, and destroys erased people's keys.
 
-The facts table is the outbox. The relay's position moves only past facts that are published and whose
-erasures are done. After any error it reads the ledger again from that position.
+The facts table of the ledger (the main database) is a transactional outbox. The relay's position advances
+only past facts that are published and whose erasures are complete. After an error, the relay rereads the
+ledger from that position. Erasing a person destroys the vault keys of their encrypted data (the `box`
+fields).
 """
 
 from __future__ import annotations
@@ -66,6 +68,7 @@ class Relay:
     tracer: Tracer = OFF
     _published_seq: int = 0
     _marked_seq: int = 0
+    """The last published sequence number that was saved in the ledger."""
     _marked_s: float = 0.0
     _committed_seq: int = 0
     _next_offset: int = 0
@@ -73,6 +76,7 @@ class Relay:
     _buffer: deque[NumberedFact] = field(default_factory=deque)
     _appended_ms: list[int] = field(default_factory=list)
     _times: list[tuple[int, int]] = field(default_factory=list)
+    """The (sequence number, publication time in ms) pairs that are not saved yet."""
     _outdated: list[Decision] = field(default_factory=list)
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
@@ -131,7 +135,7 @@ class Relay:
 
         Raises `Stuck` if nothing could be published for too long, because another process may be able to.
         """
-        trouble = _log.trouble("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        failure_log = _log.trouble("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         failing_since_s: float | None = None
         while True:
             try:
@@ -139,14 +143,14 @@ class Relay:
                 await self._save_position(force=self._stopping)
                 if self._stopping and self._published_seq >= self._committed_seq:
                     return
-                trouble.record_success()
+                failure_log.record_success()
                 failing_since_s = None
                 await self._wait()
             except Fenced:
                 raise
             except PortError as error:
                 self.metrics.publish_failed(self.partition)
-                delay_s = trouble.record_failure(error, partition=self.partition)
+                delay_s = failure_log.record_failure(error, partition=self.partition)
                 self._buffer.clear()
                 now_s = self.clock.monotonic_s()
                 failing_since_s = now_s if failing_since_s is None else failing_since_s
@@ -158,11 +162,11 @@ class Relay:
         if self._marked_seq == self._published_seq:
             await self._wake.wait()
         else:
-            marking = asyncio.get_running_loop().call_later(limits.RELAY_MARK_S, self._wake.set)
+            save_timer = asyncio.get_running_loop().call_later(limits.RELAY_MARK_S, self._wake.set)
             try:
                 await self._wake.wait()
             finally:
-                marking.cancel()  # for each batch, `asyncio.timeout` would take ten times as long
+                save_timer.cancel()  # for each batch, `asyncio.timeout` would take ten times as long
         self._wake.clear()
 
     async def _publish_all(self) -> None:
@@ -233,20 +237,21 @@ class Relay:
         _log.info("person_erased", partition=self.partition, offset=numbered.offset, keys=len(keys))
 
     async def _erase_late(self, numbered: NumberedFact) -> None:
-        """Destroy the key of a change that was made while its person was erased: it encrypted the old data
-        again."""
+        """Destroy the new key of a change that raced with an erasure, and so re-encrypted the erased
+        person's data.
+        """
         for person, key_id in (_changed_data(numbered.fact), *_former_holders_data(numbered.fact)):
             keys = await self.ledger.keys_of(numbered.fact.event, person, numbered.offset)
             if keys and not await self.vault.existing(keys) and await self._was_erased(numbered, person):
                 await self.vault.destroy([key_id])
 
-    async def _was_erased(self, numbered: NumberedFact, changed: str) -> bool:
-        """Whether the person whose data changed was erased between their registration and this fact.
+    async def _was_erased(self, numbered: NumberedFact, person_hash: str) -> bool:
+        """Return whether the person whose data changed was erased between their registration and this fact.
 
         Missing keys do not prove that: they are also destroyed to erase somebody whom this person registered.
         """
         assert numbered.fact.registration is not None, "a change is about a registration"
-        after, person = registered_offset(numbered.fact.registration), (numbered.fact.event, changed)
+        after, person = registered_offset(numbered.fact.registration), (numbered.fact.event, person_hash)
         while page := await self.ledger.erasures(self.partition, after, limits.RELAY_PAGE):
             for after, *erased in page:
                 if after >= numbered.offset:
@@ -269,14 +274,16 @@ class Relay:
 
 
 def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:
-    """The former holders whose data the fact may have encrypted again, with their keys."""
+    """Return the former holders whose data the fact may have encrypted again, with their keys."""
     formers = fact.registration.former_holders if fact.registration and fact.reason == ERASURE else ()
     return [(former.person, former.box.key_id) for former in formers or ()]
 
 
 def _changed_data(fact: Fact) -> tuple[str, str]:
-    """Whose data a change replaced, and the key of the new data. `Fact.seat` is set for an attendee with own
-    data."""
+    """Return the hash of the person whose data the fact changed, and the key id of the new data.
+
+    `Fact.seat` is a ticket number. It is set if the ticket's attendee has separately encrypted data.
+    """
     registration = fact.registration
     assert registration is not None, "a change is about a registration"
     for ticket in registration.seats if fact.seat is not None else ():

@@ -1,4 +1,10 @@
-"""The processing service: decides the partitions that the coordinator grants to this process."""
+"""The processing service, which competes for log partitions and processes the partitions that it wins.
+
+The coordinator grants each partition to one process, under a term that fences off earlier owners. For each
+grant, a `Processor` decides (accepts or refuses) commands and commits the results to the ledger, the main
+database, and a `Relay` publishes the changes. The service may also run the `Ticker`, which schedules
+time-based commands.
+"""
 
 from __future__ import annotations
 
@@ -84,10 +90,14 @@ class ProcessingService:
     _standstill: StandstillWatch = field(init=False)
     _stopping: asyncio.Event = field(default_factory=asyncio.Event)
     _unable: set[int] = field(default_factory=set)
+    """The partitions whose last attempt failed because of an external system."""
     _interrupted: set[int] = field(default_factory=set)
+    """The partitions for which an interruption has been logged as a warning."""
     _announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
     _problems: dict[int, str] = field(default_factory=dict)
+    """The error message of each partition's latest interruption."""
     _reported: dict[int, type[Exception]] = field(default_factory=dict)
+    """The type of the error that was last logged for each failed partition."""
 
     def __post_init__(self) -> None:
         self._standstill = StandstillWatch(self.log, self.ledger, self.clock, self._count_failed)
@@ -126,7 +136,7 @@ class ProcessingService:
             self._ticker.interval_s = tick_interval_s
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
-        """The bounded resources of this service by name: how much is in use, and the limit."""
+        """Return the bounded resources of this service by name: how much is in use, and the limit."""
         owners = self._processors
         return {
             "relay_buffer_facts": (
@@ -213,7 +223,8 @@ class ProcessingService:
                 _log.warning("fenced", partition=partition, error=str(error))
             except (Mismatch, RulesUnknown) as error:
                 self._mark_failed(partition, error)
-                # Raising the epoch solves the first; the second may be a leader that was cut off.
+                # Retry these two: raising the epoch fixes `TermsBehind`, and `LogBehind` may come from an
+                # isolated former log leader.
                 if not isinstance(error, (TermsBehind, LogBehind)):
                     return
             except PortError as error:
@@ -246,9 +257,11 @@ class ProcessingService:
             delay_s = min(delay_s * 2, max_delay_s)
 
     async def _campaign(self, partition: int) -> Grant:
-        """Wait for a grant of the partition. After the ledger or log was unavailable, first wait until they
-        work. Otherwise this process would get its share back each time and block it for
-        `limits.KEEP_GRANT_S`."""
+        """Wait for a grant of the partition.
+
+        After a failure, first check that the ledger and the log work again. Otherwise a disconnected process
+        would keep winning the partition and block it for `limits.KEEP_GRANT_S` each time.
+        """
         if partition in self._unable or partition in self.failed:
             await self._check_recovered(partition)
         self._problems.pop(partition, None)  # another process may own it by now
@@ -332,12 +345,12 @@ class ProcessingService:
             _log.debug("partition_interrupted", partition=partition, error=str(error))
 
     def _has_taken(self, partition: int) -> bool:
-        """Whether the current processor already owns the partition in the ledger."""
+        """Return whether the current processor already owns the partition in the ledger."""
         processor = self._processors.get(partition)
         return processor is not None and processor.state is not None
 
     async def _unless_stopping(self, waiting: Coroutine[Any, Any, T]) -> T | None:
-        """The coroutine's result; None if the service is stopped first."""
+        """Return the coroutine's result; None if the service is stopped first."""
         task = asyncio.create_task(waiting)
         stopping = asyncio.create_task(self._stopping.wait())
         try:

@@ -1,7 +1,9 @@
-"""Appends commands that are due: expired holds, ended events, reminders, and corrections of log time.
+"""The scheduler, which appends time-based commands to the log.
 
-Only one process ticks at a time. The ticker decides nothing. Its commands are harmless if they are appended
-twice, too early or too late: they are then duplicates, refused, or have no effect.
+The commands expire holds (temporary seat reservations), end events, send reminders, correct log time and
+upgrade partitions to newer business rules. The ticker finds due work in the ledger (the main database), and
+runs in one process at a time. Its commands are harmless if appended twice, too early or too late: they are
+then deduplicated, refused or have no effect.
 """
 
 from __future__ import annotations
@@ -74,8 +76,11 @@ class Ticker:
     _outage: LastOutage = field(init=False)
     _swept_day: int = -1
     _swept: dict[int, int] = field(default_factory=dict)
+    """The offset up to which the keys of refused commands were destroyed, by partition."""
     _rules: dict[int, int] = field(default_factory=dict)
+    """The last known rules version of each partition."""
     _adopting: dict[int, int] = field(default_factory=dict)
+    """The rules version that was last requested for each partition."""
 
     def __post_init__(self) -> None:
         self._time = TimeCorrection(self.log, self.ledger, self.clock, self.metrics)
@@ -100,7 +105,10 @@ class Ticker:
                 await asyncio.sleep(limits.BACKOFF_MAX_S)
 
     async def _acquire(self) -> Grant:
-        """Watch the ledger while waiting for the grant: an outage may be what frees it."""
+        """Wait to become the active ticker.
+
+        Meanwhile record ledger outages, which may be why the previous ticker stops.
+        """
         watcher = asyncio.create_task(self._watch_ledger(), name="ticker/standby")
         try:
             return await self.coordinator.acquire("ticker")
@@ -115,16 +123,16 @@ class Ticker:
 
     async def _tick_while(self, grant: Grant) -> None:
         """Tick until the grant is lost, or until nothing has worked for so long that others should try."""
-        trouble = _log.trouble("tick_failed", self.interval_s, self.interval_s)
+        failure_log = _log.trouble("tick_failed", self.interval_s, self.interval_s)
         failing_since_s: float | None = None
         while not grant.lost.is_set():
             try:
                 await self.tick()
-                trouble.record_success()
+                failure_log.record_success()
                 failing_since_s = None
             except PortError as error:
                 self.metrics.tick_failed(_failure_label(error))
-                trouble.record_failure(error)
+                failure_log.record_failure(error)
                 now_s = self.clock.monotonic_s()
                 failing_since_s = now_s if failing_since_s is None else failing_since_s
                 if now_s - failing_since_s > limits.KEEP_GRANT_S:
@@ -135,24 +143,24 @@ class Ticker:
             await asyncio.sleep(limits.BACKOFF_MIN_S if buggify("ticker.early") else self.interval_s)
 
     async def tick(self) -> int:
-        """One round; returns how many commands were appended."""
-        appended, failed = 0, None
+        """Check every partition once, and return the number of commands appended."""
+        appended, first_error = 0, None
         began_s, now_ms = self.clock.monotonic_s(), self.clock.now_ms()
         self._time.detect_clock_jump()
-        newest = min(self.rules_version, await self.coordinator.rules_known())
+        newest_rules = min(self.rules_version, await self.coordinator.rules_known())
         for partition in range(self.log.identity.partitions):
             try:
                 with self._outage.watching():
-                    await self._adopt(partition, newest, now_ms)
+                    await self._adopt(partition, newest_rules, now_ms)
                     appended += await self._time.check(partition)
                     due_items = await self._find_due(partition, now_ms)
                 if due_items:
                     with self._outage.watching():
                         appended += await self._append(partition, due_items, now_ms)
             except PortError as error:  # may concern this partition only, so go on with the others
-                failed = failed or error
-        if failed is not None:
-            raise failed
+                first_error = first_error or error
+        if first_error is not None:
+            raise first_error
         self.metrics.ticked(appended, self.clock.monotonic_s() - began_s)
         if now_ms // limits.DAY_MS != self._swept_day:
             await self._sweep_keys(now_ms)
@@ -199,7 +207,7 @@ class Ticker:
         self._adopting[partition] = newest
 
     async def _lags(self, head: Head) -> bool:
-        """Whether many commands are undecided. One of them may confirm a hold before it expires."""
+        """Return whether many commands are undecided. One of them may confirm a hold before it expires."""
         _, high = await self.log.bounds(head.partition)
         return high - head.next_offset > limits.TICK_LAG_MAX
 
@@ -232,6 +240,6 @@ def _command(due: Due, now_ms: int, *, extend: bool) -> Envelope:
         route, name = "expire", f"{due.registration}/{due.hold_number}"
     else:
         body, route, name = EndEvent(), "end", str(due.due_ms)
-    # The second is part of the id: if log time lags behind the clock, the next round appends it again.
+    # The id includes the current second, so a later round can retry if log time lags behind the clock.
     identity = command_id([due.organizer, route, due.event, "system", f"{name}/{now_ms // 1000}"])
     return Envelope(identity, due.organizer, due.event, body, Actor.SYSTEM, now_ms, "")

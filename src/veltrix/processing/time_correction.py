@@ -35,20 +35,21 @@ class TimeMetrics(Protocol):
 
 @dataclass(slots=True)
 class _CorrectionState:
-    """The correction state of one partition.
-
-    `asked_offset` is the offset of the last appended command, and `asked_ms` the time that a pending
-    correction requests. `ahead_ms` is how far log time was ahead when possibly wrong holds were created: 0 if
-    unknown, as at startup, and None without such holds. `log_behind` means that the log's clock is slow, so
-    log time does not advance by itself.
-    """
+    """The correction state of one partition. A hold is a seat reservation with a deadline in log time."""
 
     next_s: float = 0.0
+    """The monotonic time of the next check."""
     next_offset: int = -1
     asked_offset: int = -1
+    """The offset of the last appended correction command, or -1."""
     asked_ms: int | None = None
+    """The time that the pending correction requests."""
     ahead_ms: int | None = 0
+    """How far log time was ahead when holds were created: 0 if unknown, as at startup, and None if no
+    holds need correcting.
+    """
     log_behind: bool = False
+    """Whether the log's clock is slow, so that log time does not advance by itself."""
 
 
 @dataclass(slots=True)
@@ -61,7 +62,9 @@ class TimeCorrection:
     metrics: TimeMetrics
     _partitions: dict[int, _CorrectionState] = field(default_factory=dict)
     _offset_ms: int | None = None
+    """The wall clock minus the monotonic clock, at the last check."""
     _set_back: tuple[float, int] = (0.0, 0)
+    """The last backward clock jump: the monotonic time until which it applies, and its size in ms."""
     _last: tuple[float, int] | None = None  # the last correction: when, and by how much
 
     def detect_clock_jump(self) -> None:
@@ -116,8 +119,9 @@ class TimeCorrection:
         return appended
 
     def _was_overruled(self, state: _CorrectionState, head: Head) -> bool:
-        """Whether the last correction set another time than this process's, because the other two clocks
-        agree: then this one is wrong."""
+        """Return whether the log's and the ledger's clocks outvoted the last correction, so this process's
+        clock is wrong.
+        """
         asked_ms, state.asked_ms = state.asked_ms, None
         if asked_ms is None:
             return False
@@ -129,8 +133,8 @@ class TimeCorrection:
         return True
 
     async def _is_stuck(self, state: _CorrectionState, head: Head) -> bool:
-        """Whether log time stands still although commands are decided: the log's clock is behind, or the
-        sender's."""
+        """Return whether log time stands still although commands are decided: the log's clock is behind, or
+        the sender's."""
         if state.log_behind:
             return True
         moved = 0 <= state.next_offset < head.next_offset

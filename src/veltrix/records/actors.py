@@ -13,17 +13,17 @@ class MemberDirectory(Protocol):
     """Implemented by `console.access.member_directory`."""
 
     async def member_name(self, member: str) -> str:
-        """A member's name, or else their address; empty if the member was removed."""
+        """Return a member's name, or else their address; empty if the member was removed."""
 
     async def session_key(self, session: str) -> ApiKey | None:
-        """The key with which a session's member uses the API; None after the session has ended."""
+        """Return the key with which a session's member uses the API; None after the session has ended."""
 
 
 class DeviceDirectory(Protocol):
     """Implemented by `door.access.DoorDevices`."""
 
     async def device_name(self, organizer: str, actor: str) -> str:
-        """The name of an organizer's device at the door; empty if `actor` is not one."""
+        """Return the name of an organizer's device at the door; empty if `actor` is not one."""
 
 
 class ActorDirectory:
@@ -35,12 +35,12 @@ class ActorDirectory:
         self._devices = devices
 
     async def session_key(self, session: str) -> ApiKey | None:
-        """The key with which a session's member uses the API; None after the session has ended."""
+        """Return the key with which a session's member uses the API; None after the session has ended."""
         return None if self._members is None else await self._members.session_key(session)
 
     async def name(self, actor: str, organizer: str = "") -> str:
-        """The name of a key, member or device; its id if it has no name or was deleted. Devices are found
-        only with their `organizer`."""
+        """Return the name of a key, member or device; its id if it has no name or was deleted. Devices are
+        found only with their `organizer`."""
         if organizer and (name := await self._devices.device_name(organizer, actor)):
             return name
         if actor.startswith(KEY):

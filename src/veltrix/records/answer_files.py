@@ -29,18 +29,18 @@ _log = get_logger("registration")
 
 
 class AnswerFile(msgspec.Struct):
-    """The metadata of an upload.
-
-    `commands` have attached the file, and `wanted_ms` is its last attachment or confirmed use.
-    `registrations` lists uses that a restore found but the restored record lacked.
-    """
+    """The metadata of an uploaded file."""
 
     counted_bytes: int
+    """The size that counts towards the quota, at least the size of one stored part."""
     wanted_ms: int
+    """When the file was last attached or confirmed to be in use."""
     commands: list[str] = []
+    """The ids of the commands that attached the file."""
     was_used: bool = False
     is_deleted: bool = False
     registrations: list[str] = []
+    """The registrations that use the file, if a restore found uses that this record lacked."""
 
 
 class _Usage(msgspec.Struct):
@@ -120,7 +120,7 @@ class AnswerFileStore:
         await self._parts.add(*parts)
 
     async def is_full(self, organizer: str, quota_bytes: int) -> bool:
-        """Whether a file of the largest size would be refused, whoever sends it."""
+        """Return whether a file of the largest size would be refused, whoever sends it."""
         usage = await self._usage.get(organizer, _USAGE_ID)
         return usage is not None and usage.value.free_bytes(quota_bytes) < limits.ANSWER_FILE_MAX_BYTES
 
@@ -138,7 +138,8 @@ class AnswerFileStore:
         return await self.records.get(organizer, file_id(answer)) is not None
 
     async def verify_restored(self, organizer: str, answer: str, registration: str) -> bool:
-        """Whether a registration's file can be decrypted. Otherwise it counts as missing from now on."""
+        """Return whether a registration's file can be decrypted. Otherwise it counts as missing from now
+        on."""
         if (record := await self.records.get(organizer, file_id(answer))) is None:
             return False
         if await self.read(organizer, answer) is None:
@@ -151,9 +152,13 @@ class AnswerFileStore:
         return True
 
     async def attach(self, event: Event, command: str, body: B, own: Iterable[str] = ()) -> B:
-        """Keep the body's files for a command, and return the body with answers instead of tokens.
-        The sender may give their `own` answers again as they are shown. Rebookings and visits copy stored
-        answers, which never leave the server. Raises `Problem`."""
+        """Mark the body's files as used by a command, and return a copy with stored answers instead of upload
+        tokens.
+
+        `own` lists the sender's existing file answers, which may be resubmitted in their displayed form.
+        Rebookings and pass visits submit stored answers, which never leave the server. Raises `Problem` for
+        an unusable file.
+        """
         body, faults = deepcopy(body), []
         by_shown = {shown_answer(answer): answer for answer in own}
         by_pointer = {f"/seats/{index}": ticket.answers for index, ticket in enumerate(body.seats)}

@@ -116,7 +116,8 @@ class AuditLog:
         self._lost = 0
 
     def wrap_operation(self, operation: Operation) -> Operation:
-        """The operation with a handler that records its successful calls; unchanged if it needs no audit."""
+        """Return the operation with a handler that records its successful calls; unchanged if it needs no
+        audit."""
         changes = operation.scope not in (None, Scope.READ) and not operation.page
         if operation.method == "GET" or not changes or operation.name in _UNAUDITED_OPERATIONS:
             return operation

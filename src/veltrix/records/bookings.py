@@ -47,43 +47,45 @@ class BookingEntry(msgspec.Struct):
 
 
 class Booking(msgspec.Struct):
-    """Occurrences that are booked all or nothing.
-
-    For a rebooking, `instead_of` is the id of the original booking. `request` is a keyed hash of the request
-    body. It is empty if release 0.7.0 wrote the record, which requests all holds concurrently. `progress_ms`
-    is when the latest hold was seen.
-
-    A booking that found no room, or was abandoned, is either `retried` by another one for the same request,
-    or has the events that were `sold_out` as its final result.
-
-    `paid` has the registrations that a payment has confirmed. `payment_requested`: the mail that asks to pay
-    is queued. A bank transfer can arrive in parts: `announced` has the registrations of such a booking whose
-    confirmation is queued.
-    """
+    """A booking of several occurrences, which succeeds or fails as a whole."""
 
     dates: list[BookingEntry]
+    """One entry per occurrence."""
     stage: BookingStage = BookingStage.TAKING
     instead_of: str = ""
+    """For a rebooking, the id of the original booking."""
     request: str = ""
+    """A keyed hash of the request body.
+
+    Empty if written by release 0.7.0, which reserves all occurrences concurrently.
+    """
     progress_ms: int = 0
+    """When the latest seat reservation was observed."""
     retried: bool = False
+    """Whether this booking found no seats or was abandoned, and a new booking retries the request."""
     sold_out: list[str] = []
+    """The ids of the sold-out events, if the booking failed and is not retried."""
     paid: list[str] = []
+    """The ids of the registrations that a payment has confirmed."""
     payment_requested: bool = False
+    """Whether the mail that asks for payment is queued."""
     announced: list[str] = []
+    """For a bank transfer that arrives in parts, the registrations whose confirmation mail is queued."""
 
     def registrations(self) -> list[BookingEntry]:
-        """The entries that have a registration."""
+        """Return the entries that have a registration."""
         return [entry for entry in self.dates if entry.registration]
 
 
 class RebookingRecord(msgspec.Struct):
-    """The event that a registration is rebooked `to`, and the new registration once it exists. `job` is
-    the only job that may do it; the legacy job leaves it unset."""
+    """The progress of moving a registration to another occurrence."""
 
     to: str
+    """The id of the target event."""
     registration: str = ""
+    """The id of the new registration, once it exists."""
     job: str | UnsetType = UNSET
+    """The only job that may perform the rebooking. The legacy job leaves it unset."""
 
 
 def booking_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[Booking]:
@@ -91,5 +93,5 @@ def booking_records(documents: Documents, signer: Signer, entropy: Entropy) -> R
 
 
 def rebooking_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[RebookingRecord]:
-    """The store of rebookings, by the id of the original registration."""
+    """Return the store of rebookings, by the id of the original registration."""
     return RecordStore(documents, signer, entropy, "another_date", RebookingRecord)

@@ -1,8 +1,8 @@
-"""Stores the branding of pages and mails (name, logo, colour, legal links): one record for each organizer,
-and one for each event that overrides it.
+"""Stores the branding of pages and mails (name, logo, colour, legal links): one record per organizer, and one
+per event that overrides it.
 
-The seller's contact and postal address exist once: where the branding has none, those of the invoices apply,
-and an owner's change of the contact in either place holds for both.
+If the branding has no contact or postal address, the address from the organizer's invoice details is used.
+When an owner changes the contact in either place, the change applies to both.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class BrandingStore:
         self._recent_details = RecordCache(self._invoice_details, clock, {})
 
     async def find(self, organizer: str, event: str = "") -> Branding:
-        """The effective branding of an event, or of the organizer. Cached for a few seconds."""
+        """Return the effective branding of an event, or of the organizer. Cached for a few seconds."""
         default = await self._recent.get(organizer, _ORGANIZER)
         if not (default.contact and default.address):
             default = _with_seller(default, await self._recent_details.get(organizer, INVOICE_DETAILS_ID))
@@ -86,7 +86,7 @@ class BrandingStore:
         )
 
     async def stored(self, organizer: str, event: str = "") -> StoredBranding:
-        """The stored values of an organizer or event, uncached. An event's are only those that differ."""
+        """Load an organizer's branding or an event's overrides, bypassing the cache."""
         record = await self._records.get(organizer, event or _ORGANIZER)
         if record is not None and record.value.same_as:
             record = await self._records.get(organizer, record.value.same_as)
@@ -130,13 +130,13 @@ class BrandingStore:
             self._recent.invalidate(organizer, _ORGANIZER)
 
     async def images(self, organizer: str) -> set[str]:
-        """The names of the images that are in use."""
+        """Return the names of the images that are in use."""
         records = self._records.scan(organizer)
         return {name async for record in records for name in (record.value.logo, record.value.picture)}
 
 
 def _with_seller(branding: StoredBranding, details: dict[str, Any]) -> StoredBranding:
-    """The branding, with the invoices' contact and address where it has none."""
+    """Return the branding, with the invoices' contact and address where it has none."""
     if not details:
         return branding
     town = " ".join(filter(None, (details.get("postal_code"), details.get("city"))))

@@ -63,7 +63,7 @@ class FallbackCache(Generic[K, T]):
         return await self._with_fallback(_result_of(read), entry)
 
     async def latest(self, key: K) -> T:
-        """Like `get`, but from a read of the caller's own, unless the database is failing."""
+        """Read the value now without sharing the read. While the database is failing, behave like `get`."""
         entry = self._entries.get(key)
         if entry is not None and entry.is_failing:
             return await self.get(key)

@@ -35,7 +35,7 @@ class RecordChangeLog:
                 return
 
     async def last(self, organizer: str, before: tuple[int, str] | None = None) -> tuple[int, int]:
-        """The time and number of the newest change, or of the newest before a position; else zeros."""
+        """Return the time and number of the newest change, or of the newest before a position; else zeros."""
         newest = await self._records.page(organizer, 1, before=before)
         return (newest[0].document.created_ms, int(newest[0].id)) if newest else (0, 0)
 

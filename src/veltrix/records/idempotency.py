@@ -1,11 +1,12 @@
-"""Applies the contract of `Idempotency-Key` to every operation that is not one command on the log.
+"""Implements `Idempotency-Key` for operations that the command log does not already deduplicate.
 
-A request claims its key by storing a record with its fingerprint, and holds a lease on it while the handler
-runs. Success adds the id of the result, never the response, which may have personal data. A repetition then
-reads the result's current state, and does not run the handler. A refusal frees the key.
+A request claims its key by storing a record with its fingerprint (a hash of its query and body), and holds a
+lease while the handler runs. On success, the result's id is stored, but never the response, which may contain
+personal data. A retry then reads the result's current state instead of running the handler. A refusal frees
+the key.
 
-After a crash or a 5xx the repetition does run the handler again. So a handler derives the ids of what it
-creates from the key, or with `HttpRequest.derive`.
+After a crash or a 5xx response, a retry runs the handler again. Handlers must therefore derive new ids from
+the key, or with `HttpRequest.derive`.
 """
 
 from __future__ import annotations
@@ -195,8 +196,10 @@ class IdempotencyKeys:
         return digest.digest()
 
     async def _claim(self, new: Record[KeyUse]) -> Record[KeyUse]:
-        """The key's record: of a request that has succeeded, or leased to the caller. Waits for a concurrent
-        attempt. Raises `Problem` key_reused or overloaded."""
+        """Lease the key and return its record, or return the record of an earlier successful request.
+
+        Waits for a concurrent attempt. Raises `Problem` key_reused or overloaded.
+        """
         until_s = self._clock.monotonic_s() + limits.IDEMPOTENCY_WAIT_S
         record: Record[KeyUse] | None = None
         while record is not None or not all(await self._records.add(new)):
@@ -221,7 +224,10 @@ class IdempotencyKeys:
         return await self._records.change(record, leased)
 
     async def _renew_lease(self, record: Record[KeyUse], finished: asyncio.Event) -> Record[KeyUse] | None:
-        """The record as it is stored once `finished` is set; None if another attempt has taken it over."""
+        """Renew the lease until `finished` is set.
+
+        Return the current record, or None if another attempt took it over.
+        """
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(limits.JOB_RENEW_S):
@@ -259,7 +265,8 @@ class IdempotencyKeys:
             _log.warning("idempotency_key_not_stored", error=str(error))
 
     async def _replay(self, operation: Operation, request: HttpRequest, use: KeyUse) -> HttpResponse:
-        """The first response's status with the result's current state. Raises `Problem` if it is gone."""
+        """Return the first response's status with the result's current state. Raises `Problem` if it is
+        gone."""
         if use.status == HTTPStatus.NO_CONTENT:
             return HttpResponse(use.status, headers=[REPLAYED])
         request.result, read = use.result, operation.replay

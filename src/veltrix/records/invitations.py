@@ -28,21 +28,20 @@ _BLOCKS_PER_READ: Final = 4  # a few milliseconds of work
 
 
 class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
-    """One invited person.
-
-    `person` is the event's hash of the address, and `message` an index into the block's messages. `mails`
-    are the numbers of the admin actions that have its mails. `announced` is the answer in the last of its
-    `announcements` by webhook."""
+    """The invitation of one person."""
 
     email: str
     name: str
     locale: str
     person: str
+    """The keyed hash of the e-mail address, specific to the event."""
     number: int = 0
     invited_ms: int = 0
     companions: int = 0
     message: int = 0
+    """The index of the invitation's text in `Block.messages`."""
     mails: tuple[int, ...] = ()
+    """The sequence numbers of the notification tasks (admin actions) that hold the invitation's mails."""
     sent_ms: int = 0
     reminders: int = 0
     reminded_ms: int = 0
@@ -51,12 +50,18 @@ class Invitation(msgspec.Struct, omit_defaults=True, gc=False):
     host: str = ""
     answer_by: date | None = None
     announced: str = "none"
+    """The invitee's response as last reported by webhook. `announcements` counts these webhooks."""
     announcements: int = 0
     event_version: int = 0
     """The version of the event in the invitation's first mail, or in the last mail about a change."""
 
 
 class Block(msgspec.Struct):
+    """Consecutively numbered invitations that are stored as one record.
+
+    Removed invitations are None in `places`.
+    """
+
     places: list[Invitation | None] = []
     messages: list[str] = []
 
@@ -65,8 +70,8 @@ class Block(msgspec.Struct):
         return [invitation for invitation in self.places if invitation is not None]
 
     def get(self, number: int) -> Invitation | None:
-        place = (number - 1) % _SIZE
-        return self.places[place] if place < len(self.places) else None
+        index = (number - 1) % _SIZE
+        return self.places[index] if index < len(self.places) else None
 
     def append(self, invitations: Sequence[Invitation], message: str) -> None:
         if message not in self.messages:
@@ -121,7 +126,7 @@ class InvitationStore:
             yield record.value
 
     async def last_number(self, organizer: str, event: str) -> int:
-        """The greatest number that was ever given out; 0 if nobody was invited."""
+        """Return the greatest number that was ever given out; 0 if nobody was invited."""
         page = await self._records.page(organizer, 1, event=event)
         return _first_number(page[0]) + len(page[0].value.places) - 1 if page else 0
 

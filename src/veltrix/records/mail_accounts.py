@@ -35,7 +35,7 @@ class MailAccountStore:
         return None if record is None else record.value
 
     async def organizers(self, limit: int) -> list[str]:
-        """Organizers who have an account. Their records are always due, so that they can be listed."""
+        """Return organizers who have an account. Their records are always due, so that they can be listed."""
         return [document.organizer for document in await self._documents.due(_KIND, 1, limit)]
 
     async def save(self, organizer: str, account: MailAccount) -> bool:

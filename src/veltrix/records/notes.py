@@ -47,17 +47,16 @@ class _EncryptedNote(msgspec.Struct):
 
 @dataclass(frozen=True, slots=True)
 class NoteChange:
-    """A note after its change `number`, counted from 1. Without changes, the number is 0.
-
-    `key_id`: the key that it is encrypted with. `erased`: that key was destroyed, and the note with it.
-    """
+    """One version of a registration's note."""
 
     registration: str
     note: Note
     number: int = 0
+    """The version, counted from 1. It is 0 if no note was ever written."""
     at_ms: int = 0
     key_id: str = ""
     erased: bool = False
+    """Whether the encryption key `key_id` was destroyed, which makes the note unreadable."""
 
 
 class NoteStore:
@@ -75,18 +74,19 @@ class NoteStore:
             registration.note, registration.tags = note.text, note.tags
 
     async def latest(self, organizer: str, registrations: Sequence[str]) -> dict[str, NoteChange]:
-        """The latest change of each registration's note, by registration id, for those that have one."""
+        """Return the latest change of each registration's note, by registration id, for those that have
+        one."""
         changes = await self._decrypt(await self._records.latest(organizer, registrations))
         return {change.registration: change for change in changes}
 
     async def changes(self, organizer: str, registration: str) -> list[NoteChange]:
-        """All changes of a note, the newest first."""
+        """Return all changes of a note, the newest first."""
         limit = limits.NOTE_CHANGES_KEPT
         return await self._decrypt(await self._records.page(organizer, limit, about=registration))
 
     async def changes_since(self, organizer: str, event: str, at_ms: int) -> AsyncIterator[list[NoteChange]]:
-        """The changes in an event from this time on, in pages, the newest first. Slightly older ones may be
-        included."""
+        """Yield the changes in an event from this time on, in pages, the newest first. Slightly older ones
+        may be included."""
         size, cursor = _FIRST_PAGE, None
         while page := await self._records.page(organizer, size, event=event, before=cursor):
             recent = [record for record in page if record.document.created_ms >= at_ms - _LATE_MS]
@@ -148,7 +148,7 @@ class NoteStore:
 
 
 def with_tags(tags: Iterable[str], *, added: Iterable[str], removed: Iterable[str]) -> list[str]:
-    """The tags after adding and removing some, in order of addition. Case and accents are ignored."""
+    """Return the tags after adding and removing some, in order of addition. Case and accents are ignored."""
     removed_texts = set(map(fold_name, removed))
     by_text: dict[str, str] = {}
     for tag in (*tags, *added):

@@ -1,6 +1,8 @@
-"""Records with parts that are encrypted with people's keys, so that erasing a person erases these parts.
+"""Support for records that are partly encrypted with people's keys, so that erasing a person erases those
+parts.
 
-Each kind says once where its ciphertexts are. That serves both key rotation and the audit of the vault.
+Each record kind provides one function that visits its ciphertexts. Key rotation and the audit of the vault
+(the key store) both use that function.
 """
 
 from __future__ import annotations
@@ -81,8 +83,11 @@ class PersonalRecords(Generic[T]):
         entropy: Entropy,
         old_keys: Mapping[str, bytes] = {},
     ) -> bool:
-        """Store a record with the successors of its keys. `old_keys` may have left the vault already. False
-        after a concurrent change."""
+        """Re-encrypt and store a record. Return False after a concurrent change.
+
+        `successors` maps old key ids to new key ids. `old_keys` supplies keys that may no longer be in the
+        vault.
+        """
         keys = {**old_keys, **await vault.keys([*self.key_ids(record), *successors.values()])}
         value = self.map_ciphertexts(record, lambda old: old.reencrypt(successors, keys, entropy))
         return await self.store.change(record, value) is not None

@@ -1,11 +1,12 @@
-"""The bank accounts for refunds: each bank transfer with its sender's account, and those that payers enter.
+"""Stores the bank accounts to which refunds can be sent.
 
-The first kind is found by the payment's reference and the second by the payer's order, so both follow the
-money to other occurrences. Each is encrypted with the key of its payer's personal data, so that erasing the
-person erases it. `payments/bank/refund_list.py` chooses between them.
+A "paying" account is the sender of a bank transfer, stored by payment reference. An "entered" account was
+typed in, and is stored by order. Both therefore stay valid when an order is rebooked, and
+`payments/bank/refund_list.py` chooses between them. A "returned" account is an account from which a refund
+bounced. Accounts are encrypted with the payer's key, so erasing the payer erases them.
 
-Releases up to 0.7.0 keep one account for each registration. These records are still read, and are written
-for as long as a rollback to such a release is possible.
+Releases up to 0.7.0 store one account per registration, with a holder version (a counter of ticket
+transfers). These legacy records are still read, and are written while a rollback is possible.
 """
 
 from __future__ import annotations
@@ -57,32 +58,35 @@ class ImportedTransfer(msgspec.Struct, frozen=True):
 
 
 class EnteredAccount(msgspec.Struct, frozen=True):
-    """An account that was entered for an order. It applies only while the payer has the address `email`,
-    because a stranger may have received the link before a correction.
-
-    `paid_from` are the IBANs of the other accounts that had paid. `in_registrations`: it was also stored for
-    each registration, and those records count, because an earlier release may change them.
-    """
+    """A refund account that the payer or the organizer entered for an order."""
 
     account: BankAccount
     email: str
+    """The payer's address at that time.
+
+    A later correction invalidates the account, because a stranger may have received the order's link.
+    """
     paid_from: tuple[str, ...]
+    """The IBANs of other accounts from which the order had been paid."""
     by_organizer: bool
     in_registrations: bool
+    """Whether legacy records were written too.
+
+    They take precedence, because an older release may change them.
+    """
 
 
 class EncryptedAccount(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An account for one registration, encrypted with the key whose id is `key`.
-
-    `holder` is its owner's holder version at that time. `entered`: it is not from a bank statement. In that
-    case, `paid_from` is the one from a statement that it replaced.
-    """
+    """An account for one registration, encrypted with the key whose id is `key`."""
 
     key: str
     content: bytes
     holder: int
+    """The holder version of the account's owner when the account was stored."""
     entered: bool = False
+    """Whether the account was typed in rather than read from a bank statement."""
     paid_from: EncryptedAccount | None = None
+    """The account from a bank statement that this entered account replaced."""
 
     def map_ciphertexts(self, event: str, registration: str, transform: Transform) -> EncryptedAccount:
         new = transform(Ciphertext([self.key], self.content, event, registration))
@@ -91,7 +95,7 @@ class EncryptedAccount(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class RegistrationAccounts(NamedTuple):
-    """What the record of a registration says about one of its holders."""
+    """The accounts of one holder in a registration's legacy record."""
 
     entered: BankAccount | None
     paid_from: BankAccount | None
@@ -127,12 +131,12 @@ class RefundAccountStore:
             await self._paying.add(self._paying.new(organizer, reference, value, now_ms, about=reference))
 
     async def paying(self, organizer: str, references: Collection[str]) -> dict[str, BankAccount]:
-        """The accounts that these payments came from, where known and in a SEPA country."""
+        """Return the accounts that these payments came from, where known and in a SEPA country."""
         transfers = await self.transfers(organizer, references)
         return {reference: paid.account for reference, paid in transfers.items() if is_sepa(paid.iban)}
 
     async def transfers(self, organizer: str, references: Collection[str]) -> dict[str, ImportedTransfer]:
-        """The bank transfers behind these payments, where known."""
+        """Return the bank transfers behind these payments, where known."""
         return await self._decrypt_records(
             await self._paying.latest(organizer, list(references)), ImportedTransfer
         )
@@ -157,7 +161,7 @@ class RefundAccountStore:
                 return True
 
     async def entered(self, organizer: str, orders: Collection[str]) -> dict[str, EnteredAccount]:
-        """The account that was entered last for each of these orders."""
+        """Return the account that was entered last for each of these orders."""
         records = await self._entered.latest(organizer, list(orders))
         accounts = await self._decrypt_records(records, EnteredAccount)
         return {record.document.about: accounts[record.id] for record in records if record.id in accounts}
@@ -175,7 +179,7 @@ class RefundAccountStore:
             await self._returned.add(self._returned.new(organizer, refund, value, now_ms, about=order))
 
     async def returned(self, organizer: str, orders: Collection[str]) -> dict[str, frozenset[str]]:
-        """The IBANs from which refunds came back, for each of these orders that has any."""
+        """Return the IBANs from which refunds came back, for each of these orders that has any."""
         return {
             order: frozenset(account.iban for account in (await self.returned_of(organizer, order)).values())
             for order in [
@@ -213,8 +217,10 @@ class RefundAccountStore:
     async def of_registrations(
         self, organizer: str, holders: Sequence[tuple[Registration, int]]
     ) -> list[RegistrationAccounts]:
-        """What the records of these registrations have for these holder versions. An entered account does not
-        outlive an address correction."""
+        """Return the legacy accounts for each (registration, holder version) pair.
+
+        An address correction invalidates an entered account.
+        """
         ids = list({registration.id for registration, _ in holders})
         stored = {record.id: record.value for record in await self._by_registration.latest(organizer, ids)}
         encrypted: dict[tuple[int, bool], tuple[str, str, EncryptedAccount]] = {}
@@ -230,15 +236,19 @@ class RefundAccountStore:
         ]
 
     async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
-        """The present holder's account in the record of a registration, preferably the one that paid."""
+        """Return the present holder's account in the record of a registration, preferably the one that
+        paid."""
         (accounts,) = await self.of_registrations(organizer, [(registration, registration.holder)])
         return accounts.paid_from or accounts.entered
 
     async def save_for_registration(
         self, organizer: str, registration: Registration, account: BankAccount, now_ms: int, *, entered: bool
     ) -> None:
-        """Store the present holder's account as releases up to 0.7.0 read it. The first account that paid
-        stays, and that of a previous holder until the present one pays."""
+        """Store the current holder's account in the legacy format.
+
+        A holder's first paying account is kept. A previous holder's paying account is kept until the current
+        holder pays.
+        """
         new = await self.encrypt(
             account, registration, registration.box.key_id, registration.holder, entered=entered
         )

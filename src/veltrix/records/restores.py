@@ -41,7 +41,7 @@ class Restore(msgspec.Struct, frozen=True):
 
     @property
     def holds_until_ms(self) -> int:
-        """Until when seats wait for the bank transfers that must be recorded again."""
+        """The time until which seats stay reserved, so that lost bank transfers can be recorded again."""
         return self.restored_ms + limits.HOLD_AFTER_RESTORE_DAYS * limits.DAY_MS
 
 
@@ -79,7 +79,7 @@ class RestoreStore:
         await self._documents.add([Document(organizer, *_ANNOUNCEMENT, b"", restore.restored_ms)])
 
     async def is_announced(self, organizer: str) -> bool:
-        """Whether the organizer has yet to acknowledge the restore."""
+        """Return whether the organizer has yet to acknowledge the restore."""
         return await self._documents.document(organizer, *_ANNOUNCEMENT) is not None
 
     async def acknowledge(self, organizer: str) -> None:

@@ -55,7 +55,7 @@ class RecordStore(Generic[T]):
     def new(
         self, organizer: str, record_id: str, value: T, created_ms: int, **fields: str | int
     ) -> Record[T]:
-        """A record that is not stored yet. `fields` are further fields of its `Document`."""
+        """Return a record that is not stored yet. `fields` are further fields of its `Document`."""
         document = Document(organizer, self._kind, record_id, b"", created_ms)
         return self._encrypt(Record(value, replace(document, **fields)))  # type: ignore[arg-type] # by name
 
@@ -134,14 +134,15 @@ class RecordStore(Generic[T]):
         about: str = "",
         before: tuple[int, str] | None = None,
     ) -> list[Record[T]]:
-        """Up to `limit` records, the newest first. `before` is the `position` of the previous record."""
+        """Return up to `limit` records, the newest first. `before` is the `position` of the previous
+        record."""
         selection = Selection(organizer, self._kind, event, about, before)
         return [self._decrypt(document) for document in await self._documents.documents(selection, limit)]
 
     def pages(
         self, organizer: str, *, event: str = "", about: str = "", size: int | None = None
     ) -> AsyncIterator[list[Record[T]]]:
-        """All selected records in pages, the newest first."""
+        """Return all selected records in pages, the newest first."""
 
         async def read(before: tuple[int, str] | None, limit: int) -> list[Record[T]]:
             return await self.page(organizer, limit, event=event, about=about, before=before)
@@ -149,14 +150,14 @@ class RecordStore(Generic[T]):
         return read_pages(read, None, lambda record: record.position, size)
 
     def scan(self, organizer: str, *, event: str = "", about: str = "") -> AsyncIterator[Record[T]]:
-        """All selected records, the newest first, with only one page in memory."""
+        """Return all selected records, the newest first, with only one page in memory."""
         return rows_of(self.pages(organizer, event=event, about=about))
 
     async def load_all(self, organizer: str, *, event: str = "", about: str = "") -> list[Record[T]]:
         return [record async for record in self.scan(organizer, event=event, about=about)]
 
     async def latest(self, organizer: str, about: Sequence[str]) -> list[Record[T]]:
-        """The newest record for each of these `about` values that has one."""
+        """Return the newest record for each of these `about` values that has one."""
         records: list[Record[T]] = []
         for start in range(0, len(about), limits.PAGE_MAX_ROWS):
             page = about[start : start + limits.PAGE_MAX_ROWS]
@@ -164,7 +165,7 @@ class RecordStore(Generic[T]):
         return records
 
     async def due(self, now_ms: int, limit: int) -> Sequence[Record[T]]:
-        """The due records of all organizers, the longest overdue first."""
+        """Return the due records of all organizers, the longest overdue first."""
         return [self._decrypt(document) for document in await self._documents.due(self._kind, now_ms, limit)]
 
     async def remove(self, organizer: str, record_id: str) -> bool:

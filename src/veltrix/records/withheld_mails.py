@@ -28,10 +28,11 @@ class WithheldMailStore:
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-mailbox").digest()
 
     def mailbox(self, email: str) -> str:
-        """The keyed hash of the address's mailbox."""
+        """Return the keyed hash of the address's mailbox."""
         return hashlib.blake2b(mailbox_of(email).encode(), key=self._key, digest_size=16).hexdigest()
 
     async def add(self, organizer: str, command: str, recipients: list[str], now_ms: int) -> None:
+        """Record the recipients whose mails about this command are withheld."""
         expires_ms = now_ms + limits.MAIL_LIMIT_WINDOW_MS
         await self._records.add(
             self._records.new(organizer, command, recipients, now_ms, about=command, expires_ms=expires_ms)
@@ -54,11 +55,12 @@ class WithheldMailStore:
         )
 
     async def combined(self, organizer: str, email: str) -> list[tuple[str, str]]:
-        """The latest (event, person) pairs of the address's mailbox."""
+        """Return the latest (event, person) pairs of the address's mailbox."""
         records = await self._combined.page(organizer, limits.PAGE_MAX_ROWS, about=self.mailbox(email))
         return [record.value for record in records]
 
     async def lift(self, organizer: str, email: str, now_ms: int) -> None:
+        """Exempt the address's mailbox from the limit for `limits.COMBINED_MAIL_DAYS`."""
         until_ms = now_ms + limits.COMBINED_MAIL_DAYS * limits.DAY_MS
         await self._lifted_until.update(
             organizer, self.mailbox(email), lambda _: until_ms, now_ms, expires_ms=until_ms
@@ -69,4 +71,5 @@ class WithheldMailStore:
         return record is not None and now_ms < record.value
 
     async def is_combined(self, organizer: str, email: str, mailbox: str, now_ms: int) -> bool:
+        """Return whether the address belongs to the hashed `mailbox` and is still subject to the limit."""
         return mailbox == self.mailbox(email) and not await self.is_lifted(organizer, email, now_ms)

@@ -1,8 +1,9 @@
 """Operations on one registration (/v1/registrations/{ref}): read, confirm, cancel, move, transfer and others.
 
-`ref` is the registration's id, with an organizer's API key, or a secret link. A link opens either the whole
-registration or a single ticket, and contains a holder version, so that a ticket transfer invalidates it.
-Other handlers and pages use this module to resolve a `ref` and to submit commands about a registration.
+`ref` is the registration's id (with an organizer's API key) or a secret link to the registration or to one
+ticket. A link contains a holder version, a counter that each ticket transfer increments to invalidate old
+links. Changes are submitted as commands, which the decider (the processing service) accepts or refuses. In
+fields, `seat` is a ticket number, `category` a ticket type and `box` encrypted personal data.
 """
 
 from __future__ import annotations
@@ -154,13 +155,12 @@ class ReleaseBody(msgspec.Struct, forbid_unknown_fields=True):
 
 @dataclass(slots=True)
 class RegistrationAccess:
-    """The registration that a request is about, and the caller's access to it. `link` and `holder` (the
-    link's holder version) are None for organizers.
+    """The registration that a request is about, its cached event (`entry`), and the caller's access rights.
 
-    `seat` is set for the link of a single ticket, which gives access to that ticket only. `location`: the URL
-    to poll while a request is undecided, if the decision would reveal more than the caller may see.
-    `as_contact`: the caller acts as the contact, not as an attendee who offered their ticket for transfer.
-    `former_holder` is set for an order link, which only operations for `Audience.FORMER_HOLDER` accept.
+    `link` and `holder` (the link's holder version) are None for organizers. `seat` is set if the link covers
+    only one ticket. `location` is the URL to poll if the decision would reveal more than the caller may see.
+    `as_contact` is false if the caller acts for an attendee who offered their ticket for transfer.
+    `former_holder` is set for a previous holder's order link, which requires `Audience.FORMER_HOLDER`.
     """
 
     registration: Registration
@@ -174,7 +174,7 @@ class RegistrationAccess:
 
     @property
     def order(self) -> str:
-        """The order whose money and invoices the link shows. For organizers, that of the present holder."""
+        """The id of the order whose payments and invoices are shown; by default the current holder's."""
         return order_of(self.registration) if self.former_holder is None else self.former_holder.order
 
     @property
@@ -506,7 +506,7 @@ class RegistrationOperations:
         return Transfer(registration.id, person_hash, box, body.seat, invoiced=is_invoiced or UNSET)
 
     async def transfer_splits_off(self, registration: Registration, seat: int, partition: int) -> bool:
-        """Whether a ticket transferred from this registration becomes a registration of its own."""
+        """Return whether a ticket transferred from this registration becomes a registration of its own."""
         since = (
             Since.TRANSFER_SPLITS_HOLD
             if registration.status is RegistrationStatus.HELD
@@ -547,8 +547,8 @@ class RegistrationOperations:
         )
 
     async def view(self, subject: RegistrationAccess, key: ApiKey | None = None) -> RegistrationView:
-        """The registration with its decrypted personal data, limited to what the caller may see. With an
-        organizer's `key`, it names the previous holders who paid."""
+        """Return the registration with its decrypted personal data, limited to what the caller may see. With
+        an organizer's `key`, it names the previous holders who paid."""
         registration, event = subject.registration, subject.entry.event
         waitlist_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
@@ -697,13 +697,16 @@ class RegistrationOperations:
         )
 
     async def _find(self, registration_id: str, *, deleted: bool = False) -> Registration | None:
-        """The registration; None only if the primary database does not have it either."""
+        """Load a registration. Return None only if the primary database does not have it either."""
         return await self._reads.find(
             lambda: self._ports.queries.registration(registration_id, deleted=deleted)
         )
 
     async def _is_gone(self, registration_id: str) -> bool:
-        """Whether a missing registration will never appear. A restore decides all that the log still has."""
+        """Return whether a missing registration was deleted or lost in a restore, and will never appear.
+
+        A restore processes all commands that remain in the log, so no older registration can appear later.
+        """
         if await self._find(registration_id, deleted=True) is not None:
             return await self._find(registration_id) is None  # it may have been decided again just now
         restore = await RestoreStore(self._ports.documents).last()
@@ -751,7 +754,7 @@ class RegistrationOperations:
     def build_request(
         self, request: HttpRequest, method: str, name: str, subject: RegistrationAccess
     ) -> RequestIdentity:
-        """The identity of a request about this registration, from which its command id is derived."""
+        """Return the identity of a request about this registration, from which its command id is derived."""
         path = "/v1/registrations/{ref}" + (f"/{name}" if name else "")
         return self._submitter.request(request, f"{method} {path}", subject.link)
 

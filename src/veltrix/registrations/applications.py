@@ -1,4 +1,8 @@
-"""The organizer's answers to an application: POST /v1/registrations/{ref}/approve and /decline."""
+"""Approves or declines an application: POST /v1/registrations/{ref}/approve and /decline.
+
+An application is a registration that needs the organizer's approval. Its `box` field holds the applicant's
+encrypted personal data, and `person` the keyed hash of their e-mail address.
+"""
 
 from __future__ import annotations
 
@@ -70,12 +74,12 @@ class ApplicationOperations:
     async def approve(
         self, request: HttpRequest, body: ApproveBody, subject: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        order = subject.registration
-        command = Approve(order.id)
-        if order.status is RegistrationStatus.DECLINED:
-            if None in await decrypt_payloads(self._vault, order.event, [order.box]):
+        registration = subject.registration
+        command = Approve(registration.id)
+        if registration.status is RegistrationStatus.DECLINED:
+            if None in await decrypt_payloads(self._vault, registration.event, [registration.box]):
                 raise Problem("person_erased")
-            command = Approve(order.id, order.person)
+            command = Approve(registration.id, registration.person)
         return await self._registrations.submit_action(request, "approve", subject, command, body)
 
     @change_operation(
@@ -92,21 +96,23 @@ class ApplicationOperations:
     ) -> JsonResponse[Changed]:
         identity = self._registrations.build_request(request, "POST", "decline", subject)
         note = sanitize_multiline(body.note).strip()
-        box = await self._with_note(subject, identity, note) if note else None
-        command = Decline(subject.registration.id, subject.registration.person, box)
+        payload = await self._with_note(subject, identity, note) if note else None
+        command = Decline(subject.registration.id, subject.registration.person, payload)
         return await self._registrations.submit(request, identity, subject, command, body)
 
     async def _with_note(
         self, subject: RegistrationAccess, identity: RequestIdentity, note: str
     ) -> EncryptedPayload | None:
-        """The applicant's data with the note, so that both are exported and erased together. None if they
-        are erased already."""
-        event, old_box = subject.entry.event.id, subject.registration.box
-        (person,) = await decrypt_payloads(self._vault, event, [old_box])
+        """Re-encrypt the applicant's data with the note, so that both are exported and erased together.
+
+        Return None if the applicant's data has already been erased.
+        """
+        event_id, old_payload = subject.entry.event.id, subject.registration.box
+        (person,) = await decrypt_payloads(self._vault, event_id, [old_payload])
         if person is None:
             return None
         person.decline_note = note
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         command_id = self._submitter.command_id(identity, subject.entry)
-        return encrypt_person(person, key, nonce, event, command_id, key_id, old_box.form_version)
+        return encrypt_person(person, key, nonce, event_id, command_id, key_id, old_payload.form_version)

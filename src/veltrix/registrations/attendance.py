@@ -1,4 +1,8 @@
-"""Lists who came on which day of an event: GET /v1/events/{event}/attendance."""
+"""Lists who attended on which day of an event: GET /v1/events/{event}/attendance.
+
+Each row is one admission ticket (`registration.seats` holds the tickets). Transferred (`passed_on`) tickets
+and test mode orders are omitted.
+"""
 
 from __future__ import annotations
 

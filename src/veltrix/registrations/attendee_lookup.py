@@ -30,7 +30,7 @@ EmailMatcher = Callable[[str | None], bool]
 
 
 def email_matcher(email: str) -> EmailMatcher:
-    """A predicate that accepts this address in any spelling."""
+    """Return a predicate that accepts this address in any spelling."""
     canonical = stored_email_forms(email)[:1]
 
     def matches(other: str | None) -> bool:
@@ -42,7 +42,7 @@ def email_matcher(email: str) -> EmailMatcher:
 def ticket_numbers_of_person(
     registration: Registration, decrypted: PersonalData, matches: EmailMatcher
 ) -> list[int]:
-    """The numbers of a person's tickets in a registration.
+    """Return the numbers of a person's tickets in a registration.
 
     Attendees have the tickets that name them or were transferred to them; the contact has the remaining ones.
     Add-ons belong to their ticket.
@@ -70,8 +70,8 @@ def ticket_numbers_of_person(
 async def find_registrations(
     queries: Queries, vault: Vault, row_filter: Filter, matches: EmailMatcher, after_arrival: int = -1
 ) -> AsyncGenerator[tuple[Registration, PersonalData, list[int]], None]:
-    """The registrations in which a person is contact or attendee, in order of arrival, with their decrypted
-    data and the numbers of the person's tickets."""
+    """Yield the registrations in which a person is contact or attendee, in order of arrival, with their
+    decrypted data and the numbers of the person's tickets."""
     async for page in scan_registrations(queries, row_filter, limits.PAGE_MAX_ROWS, after_arrival):
         for batch in small_batches(page):
             for registration, decrypted in zip(batch, await decrypt_registrations(vault, batch), strict=True):
@@ -82,5 +82,5 @@ async def find_registrations(
 
 
 def small_batches(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    """Batches small enough to decrypt without blocking the event loop."""
+    """Return batches small enough to decrypt without blocking the event loop."""
     return (items[start : start + _BATCH_SIZE] for start in range(0, len(items), _BATCH_SIZE))

@@ -61,9 +61,12 @@ class BounceAwarePeopleSearch:
         await self._people.close()
 
     async def bounced_registrations(self, event: str) -> frozenset[str]:
-        """The ids of active registrations with a holder whose mail bounced. A corrected address has a new
-        hash, so it no longer counts. Unconfirmed entries count while a correction can still get them into
-        the draw."""
+        """Return the ids of active registrations in which mail to the contact or a ticket holder bounced.
+
+        Recipients are compared by address hash, so a corrected address no longer matches. Unverified entries
+        in a ticket draw are included until the draw starts, because correcting the address still lets them
+        take part.
+        """
         query = Wanted(event=event, statuses=_UNDELIVERABLE)
         failed = await self._ports.deliveries.search(query, None, limits.RETURNED_MAILS_READ)
         failed += await self._late_bounces(event)
@@ -72,8 +75,8 @@ class BounceAwarePeopleSearch:
             if not delivery.notice.to_endpoint:
                 recipients.setdefault(delivery.notice.registration, set()).add(delivery.notice.recipient)
         view = await self._queries.event(event) if recipients else None
-        takes_entries = view is not None and view.event.has_pending_draw and view.event.draw is None
-        statuses = ACTIVE | {RegistrationStatus.UNVERIFIED} if takes_entries else ACTIVE
+        draw_is_open = view is not None and view.event.has_pending_draw and view.event.draw is None
+        statuses = ACTIVE | {RegistrationStatus.UNVERIFIED} if draw_is_open else ACTIVE
         bounced = set()
         for registration_id, failed_recipients in recipients.items():
             registration = await self._queries.registration(registration_id)
@@ -88,8 +91,8 @@ class BounceAwarePeopleSearch:
         return frozenset(bounced)
 
     async def _late_bounces(self, event: str) -> list[Delivery]:
-        """Mails that the server accepted and that bounced later, found through the organizer's suppression
-        list."""
+        """Return mails that the server accepted and that bounced later, found through the organizer's
+        suppression list."""
         view, cursor = await self._queries.event(event), None
         notice_ids: list[str] = []
         while view is not None and len(notice_ids) < limits.RETURNED_MAILS_READ:

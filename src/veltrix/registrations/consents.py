@@ -32,7 +32,7 @@ def record_permissions(person: Person, form: Form, form_version: int, time: str 
 
 
 def _permission_answers(person: Person, form: Form) -> Iterator[tuple[str, bool]]:
-    """Each consent key, and whether the permission is granted."""
+    """Yield each consent key, and whether the permission is granted."""
     for question in form.questions:
         if question.kind is not QuestionKind.PERMISSION:
             continue

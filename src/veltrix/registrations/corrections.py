@@ -1,8 +1,11 @@
 """Changes names, addresses, answers and metadata of a registration: PATCH /v1/registrations/{ref}.
 
-Personal data is one encrypted payload, so a change decrypts it, merges the patch and submits the whole
-payload under a new key. A corrected contact address is submitted as a `Transfer`, which invalidates the link
-and the tickets that were sent to the wrong address, and the links of unclaimed tickets.
+Personal data is one encrypted payload (the `box` field), so a change decrypts it, merges the patch and
+submits the whole payload under a new key. A corrected contact address is submitted as a `Transfer`, which
+invalidates the link and tickets sent to the wrong address, and the links of unclaimed tickets.
+
+The contact is the person who registered. A guest is an attendee with their own address and payload. In
+fields, `seats` are tickets and `seat` is a ticket number.
 """
 
 from __future__ import annotations
@@ -131,13 +134,15 @@ class AddressPropagation(Protocol):
     pass and its visits. Implemented by `EmailSync` in `series/bookings`."""
 
     async def has_related(self, registration: Registration) -> bool:
-        """Whether the registration has related registrations."""
+        """Return whether the registration has related registrations."""
 
     def propagating(
         self, key: ApiKey | None, registration: Registration, command: Command
     ) -> AbstractAsyncContextManager[None]:
-        """A context manager in which to submit a command; if the command corrects the address, the related
-        registrations follow."""
+        """Return a context manager in which to submit `command`.
+
+        It applies an address correction to the related registrations too.
+        """
 
 
 class CorrectionOperations:
@@ -233,10 +238,10 @@ class CorrectionOperations:
         person = self._apply_changes(body, old_person, subject, version if answers_changed else None)
         if not same_email(person.email, old_person.email):
             return await self._build_correction(person, version, subject, request)
-        box = await self._encrypt(person, version, subject, request)
+        payload = await self._encrypt(person, version, subject, request)
         # Without changed answers, the form version cannot be outdated.
         checked_version = version if answers_changed else form.version
-        return ChangeAnswers(subject.registration.id, subject.registration.person, box, checked_version)
+        return ChangeAnswers(subject.registration.id, subject.registration.person, payload, checked_version)
 
     async def _accept_answers(
         self, body: ChangeBody, subject: RegistrationAccess, request: RequestIdentity, data: PersonalData
@@ -260,7 +265,7 @@ class CorrectionOperations:
         """
         occurrence = BookedOccurrence(subject.registration, subject.entry.event)
         in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
-        person.listed = occurrence.is_event_cancelled  # it gets the new link, and no confirmation
+        person.listed = occurrence.is_event_cancelled  # mail the new link without a confirmation
         mailbox = subject.entry.hashes.origin(mailbox_of(person.email))
         return Transfer(
             subject.registration.id,
@@ -364,10 +369,10 @@ class CorrectionOperations:
             ]
         if faults:
             raise invalid_body(*faults)
-        box = await self._encrypt(new_person, form.version, subject, request)
+        payload = await self._encrypt(new_person, form.version, subject, request)
         # The key belongs to the attendee, so that erasing the contact does not destroy it.
         person_hash = cached_event.hashes.person(canonical_email(old_person.email) or "")
-        return ChangeAnswers(subject.registration.id, person_hash, box, form.version)
+        return ChangeAnswers(subject.registration.id, person_hash, payload, form.version)
 
     async def build_guest_email_command(
         self, subject: RegistrationAccess, number: int, email: str, request: RequestIdentity
@@ -386,10 +391,10 @@ class CorrectionOperations:
         await self._submitter.gateway.require_rules(cached_event.partition, Since.GUEST_ADDRESSES)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         version = cached_event.event.spec.form.version
-        box = await self._encrypt(new_person, version, subject, request)
+        payload = await self._encrypt(new_person, version, subject, request)
         ticket = next(candidate for candidate in subject.registration.seats if candidate.number == number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
-        change = ChangeAnswers(subject.registration.id, person_hash, box, version)
+        change = ChangeAnswers(subject.registration.id, person_hash, payload, version)
         return replace(subject, holder=ticket.holder, seat=number), change
 
     def _now(self) -> str:
@@ -398,8 +403,10 @@ class CorrectionOperations:
     def _apply_changes(
         self, body: ChangeBody, old_person: Person, subject: RegistrationAccess, version: int | None
     ) -> Person:
-        """The validated personal data after the change. `version`: the form version, if answers changed.
-        Raises `Problem`."""
+        """Return the validated personal data after the change, or raise `Problem`.
+
+        `version` is the form version, or None if no answer changed.
+        """
         registration, form = subject.registration, subject.entry.event.spec.form
         contact = body.contact or ContactChange()
         faults: list[FieldFault] = []
@@ -491,7 +498,7 @@ def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:
 
 
 def _edited(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
-    """The fields that differ, and of `answers` only the answers that differ."""
+    """Return the fields of `sent` that differ from `current`. Answers are compared individually."""
     return {
         name: _edited(value, current.get(name, {}))
         if name == "answers" and isinstance(value, dict)
@@ -523,7 +530,7 @@ def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) 
 
 
 def _drop_obsolete_answers(person: Person, form: Form) -> Person:
-    """The personal data without answers to questions that the form no longer has."""
+    """Return the personal data without answers to questions that the form no longer has."""
 
     def only_current(answers: dict[str, FormAnswer], scope: QuestionScope) -> dict[str, FormAnswer]:
         current_keys = {question.key for question in form.questions if question.scope is scope}
@@ -557,7 +564,7 @@ def _blocks_change(fault: FieldFault, form: Form, changed: Collection[str]) -> b
 def _merged_answers(
     form: Form, original: Mapping[str, FormAnswer], changes: Mapping[str, FormAnswer | None]
 ) -> dict[str, FormAnswer]:
-    """The changed answers, without those that depended on a replaced one."""
+    """Merge the changes into the answers, and drop answers to conditional questions that no longer apply."""
     merged = _merged(original, changes)
     obsolete = skipped_questions(form.questions, merged) - skipped_questions(form.questions, original)
     return {key: answer for key, answer in merged.items() if key in changes or key not in obsolete}
@@ -572,25 +579,25 @@ def _check_form(
     seat_answers: list[dict[str, FormAnswer] | None],
 ) -> list[FieldFault]:
     """Validate the answers against the current form. One ticket's missing answer does not block another's."""
-    old_seat_answers = _padded(old_person.seat_answers, len(registration.seats))
+    old_ticket_answers = _padded(old_person.seat_answers, len(registration.seats))
     ticket_answers: list[dict[str, FormAnswer]] = []
-    categories, changed = [], {"": [*body.answers]}
+    ticket_types, changed_keys = [], {"": [*body.answers]}
     for index, ticket in enumerate(registration.seats):
         if ticket.active and ticket.box is None and ticket.addon is UNSET:
-            changed[f"/seats/{len(ticket_answers)}"] = [
+            changed_keys[f"/seats/{len(ticket_answers)}"] = [
                 key for change in body.seats if change.number == ticket.number for key in change.answers
             ]
-            new_and_old = (seat_answers[index] or {}, old_seat_answers[index] or {})
-            categories.append(registration.ticket_types_of(ticket.number))
+            new_and_old = (seat_answers[index] or {}, old_ticket_answers[index] or {})
+            ticket_types.append(registration.ticket_types_of(ticket.number))
             ticket_answers.append(
-                _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, categories[-1])
+                _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, ticket_types[-1])
             )
     registration_answers = _answers_to_validate(form, QuestionScope.REGISTRATION, answers, old_person.answers)
-    faults = check_answers(form, registration_answers, ticket_answers, categories)
+    faults = check_answers(form, registration_answers, ticket_answers, ticket_types)
     return [
         fault
         for fault in faults
-        if _blocks_change(fault, form, changed[fault.field.partition("/answers/")[0]])
+        if _blocks_change(fault, form, changed_keys[fault.field.partition("/answers/")[0]])
     ]
 
 
@@ -601,8 +608,10 @@ def _answers_to_validate(
     old_answers: Mapping[str, FormAnswer],
     categories: Collection[str] = (),
 ) -> dict[str, FormAnswer]:
-    """The answers, except unchanged ones to questions that the form, or a ticket of these `categories`, no
-    longer has."""
+    """Return the answers that need validation.
+
+    An unchanged answer is skipped if its question was removed or is no longer asked for these ticket types.
+    """
     current_keys = {
         question.key
         for question in form.questions
@@ -616,8 +625,8 @@ def _answers_to_validate(
 
 
 def chosen_keys(answer_sets: Iterable[Mapping[str, FormAnswer] | None]) -> set[str]:
-    """All answer values that may be keys of choices, so that a choice stays valid after it was removed from
-    the form."""
+    """Return all answer values that may be keys of choices, so that a choice stays valid after it was removed
+    from the form."""
     keys: set[str] = set()
     for answer in (answer for answers in answer_sets for answer in (answers or {}).values()):
         keys.update(answer if isinstance(answer, list) else [str(answer)])

@@ -1,5 +1,9 @@
-"""Running totals of an event's registrations, tickets, check-ins and payments, kept by the search index
-(`people_index.py`) for the event summary."""
+"""Running totals of an event's registrations, tickets, check-ins and payments.
+
+The search index (`people_index.py`) maintains them for the event summary. A `Statement` holds the amounts
+that one registration owes and has paid, in minor currency units. `registration.seats` are tickets, `category`
+is a ticket type, and the `practice` counters cover test mode.
+"""
 
 from __future__ import annotations
 
@@ -75,25 +79,29 @@ class EventTotals:
             money["payers"] += times
 
     def totals(self, *, complete: bool) -> Totals:
+        """Return a snapshot of the positive counters.
+
+        `complete` says whether all registrations were counted.
+        """
         counted = {name: dict(+counts) for name, counts in self._counts.items()}
         hours, tickets = (dict(sorted((+counts).items())) for counts in (self._hours, self._tickets))
         return Totals(counted, hours, complete, tickets)
 
 
 def payment_movements(statements: Iterable[tuple[str, Statement]]) -> list[Movement]:
-    """The payments and sent refunds of these registrations, which are given by id in the order of arrival.
+    """Return the payments and sent refunds in (registration id, statement) pairs, given in order of arrival.
 
-    The shares of one payment are added up, and listed at the first of their registrations.
+    A payment that covers several registrations is listed once, with its total, under the first registration.
     """
     payments, refunds = dict[str, Movement](), list[Movement]()
-    for registration, statement in statements:
+    for registration_id, statement in statements:
         for payment in statement.arrivals:
             if (first := payments.get(payment.id)) is not None:
                 payments[payment.id] = replace(first, amount_minor=first.amount_minor + payment.arrived_minor)
                 continue
             payments[payment.id] = Movement(
-                registration, payment.source.value, payment.arrived_minor, payment.at_ms, payment.reference,
-                payment.id, payment.day, (payment.payer,),
+                registration_id, payment.source.value, payment.arrived_minor, payment.at_ms,
+                payment.reference, payment.id, payment.day, (payment.payer,),
             )  # fmt: skip
         for refund in statement.refunds:
             if refund.status is RefundStatus.SENT:
@@ -103,7 +111,7 @@ def payment_movements(statements: Iterable[tuple[str, Statement]]) -> list[Movem
                 )
                 refunds.append(
                     Movement(
-                        registration, refund.source.value, -refund.amount_minor, refund.at_ms,
+                        registration_id, refund.source.value, -refund.amount_minor, refund.at_ms,
                         refund.reference, refund.id, refund.day, payers, EntryKind.REFUND,
                     )
                 )  # fmt: skip

@@ -1,5 +1,8 @@
-"""Builds the rows of the `readable` export: a workbook for people rather than programs, with headings, ticket
-titles, answers and statuses in the reader's language."""
+"""Builds the rows of the `readable` export, a workbook with headings and values in the reader's language.
+
+In API names, `seat` means a ticket (`SeatRow` is one ticket), `category` a ticket type and `spot` a reserved
+seat. The "place" columns hold a ticket's time slot, its reserved seat and an add-on's parent ticket.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +33,12 @@ _ENDED_STATUSES: Final = frozenset({"refused", "cancelled", "expired", "declined
 
 
 class _Row(NamedTuple):
-    """The source of one row: a registration with all its tickets and add-ons, or with one ticket and
-    its add-ons. `called_off`: the event is cancelled."""
+    """The data for one row: a registration with all its tickets, or with one ticket and its add-ons."""
 
     registration: RegistrationOut
     tickets: Sequence[SeatRow]
     called_off: bool
+    """Whether the event is cancelled."""
 
     @property
     def ticket(self) -> SeatRow:
@@ -53,7 +56,10 @@ def place_columns(spec: EventSpec) -> list[str]:
 
 
 def place_cell(name: str, tickets: Sequence[SeatRow | SeatOut]) -> str:
-    """The values of a row's tickets, separated by semicolons. An add-on names its ticket by position."""
+    """Return the tickets' values for column `name`, separated by semicolons.
+
+    For `addon_to`, the value is the position of the add-on's parent ticket in the row, counted from 1.
+    """
     positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
     values = (
         positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, name)
@@ -101,8 +107,8 @@ class ReadableRows:
     def rows(
         self, registration: RegistrationOut, seats: Sequence[SeatRow], *, called_off: bool
     ) -> Iterator[list[Any]]:
-        """The rows of a registration, without tickets that were cancelled individually. `called_off`: the
-        event is cancelled."""
+        """Yield the rows of a registration, without tickets that were cancelled individually. `called_off`:
+        the event is cancelled."""
         active = [item for item in seats if item.status == "active"] or (
             list(seats) if registration.status in _ENDED_STATUSES else []
         )
@@ -153,7 +159,7 @@ class ReadableRows:
         yield "contact_email", lambda row: row.ticket.contact_email
 
     def _format_status(self, row: _Row) -> str:
-        """The status in words, with a remark if an amount is still due."""
+        """Return the status in words, with a remark if an amount is still due."""
         if row.called_off and row.registration.status not in _ENDED_STATUSES:
             return str(self._texts["export"]["called_off"])
         status = str(self._texts["person_status"][row.registration.status])
@@ -165,7 +171,7 @@ class ReadableRows:
         return f"{status}, {self._texts['export']['not_paid']}" if is_unpaid else status
 
     def _format_tickets(self, tickets: Iterable[SeatRow]) -> str:
-        """The ticket type titles, with a count where there are several: "2 x Regular, Student"."""
+        """Return the ticket type titles, with a count where there are several: "2 x Regular, Student"."""
         counts = Counter(self._title(ticket.kind) for ticket in tickets)
         return ", ".join(title if count == 1 else f"{count} × {title}" for title, count in counts.items())
 
@@ -173,7 +179,7 @@ class ReadableRows:
         return reserved_seats_label([ticket.spot for ticket in row.tickets if ticket.spot], self._language)
 
     def _format_payments(self, payment: BalanceOut) -> str:
-        """The amount and source of each payment."""
+        """Return the amount and source of each payment."""
         sources = self._texts["export"]["sources"]
         return ", ".join(
             f"{amount(money.amount_minor, payment.currency, self._language)} {sources[money.source]}"

@@ -1,7 +1,8 @@
 """Exports an event's registrations or tickets as NDJSON, CSV or an .xlsx workbook.
 
-Serves direct downloads and background export jobs. Registrations are read and decrypted one page at a time,
-so memory use does not depend on the size of the event.
+It serves direct downloads and background jobs. Registrations are read and decrypted one page at a time, so
+memory use does not depend on the event's size. The parameter `by` selects one row per "registration" or one
+per "seat", which is the API's name for a ticket.
 """
 
 from __future__ import annotations
@@ -150,8 +151,8 @@ class RegistrationExports:
         )
 
     async def metadata_keys(self, event: str) -> list[str]:
-        """The metadata keys of the event's registrations, the most frequent first. Waits until the search
-        index has loaded the event."""
+        """Return the metadata keys of the event's registrations, the most frequent first. Waits until the
+        search index has loaded the event."""
         while True:
             totals = await self._people.totals(event)
             if totals.complete:
@@ -166,7 +167,7 @@ class RegistrationExports:
         metadata_keys: list[str],
         language: str,
     ) -> AsyncGenerator[bytes, None]:
-        """The chunks of an export file with the registrations in `pages`. Raises `Problem`."""
+        """Yield the chunks of an export file with the registrations in `pages`. Raises `Problem`."""
         if file_format == "ndjson":
             async for line in self._json_lines(cached_event, pages, by):
                 yield line
@@ -191,8 +192,8 @@ class RegistrationExports:
         metadata_keys: list[str],
         language: str,
     ) -> xlsx_export.Sheet:
-        """The workbook's sheet: with translated headings and values for the format `readable`, otherwise with
-        the API's field names."""
+        """Return the workbook's sheet: with translated headings and values for the format `readable`,
+        otherwise with the API's field names."""
         spec = cached_event.event.spec
         if file_format == "readable":
             readable = ReadableRows(spec, by, metadata_keys, language_of(language))
@@ -206,7 +207,7 @@ class RegistrationExports:
     async def readable_pages(
         self, cached_event: CachedEvent, pages: RegistrationBatches, readable: ReadableRows
     ) -> AsyncIterator[list[list[Any]]]:
-        """Pages of human-readable rows, including payments."""
+        """Yield pages of human-readable rows, including payments."""
         event_cancelled = cached_event.event.status is EventStatus.CANCELLED
         async for page in pages:
             rows = await self.rows.build(cached_event, page)
@@ -221,7 +222,7 @@ class RegistrationExports:
             ]
 
     def pages(self, row_filter: Filter) -> RegistrationBatches:
-        """All registrations that a filter selects, by arrival."""
+        """Return all registrations that a filter selects, by arrival."""
         return scan_registrations(self._queries, row_filter, _PAGE_SIZE)
 
     async def _json_lines(
@@ -238,7 +239,7 @@ class RegistrationExports:
         questions: list[str],
         metadata_keys: list[str],
     ) -> AsyncIterator[list[list[Any]]]:
-        """Pages of rows, each a list of cells."""
+        """Yield pages of rows, each a list of cells."""
         spec = cached_event.event.spec
         days = [day.key for day in spec.scheduled_days()]
         places = _place_columns(spec, by)
@@ -263,7 +264,7 @@ class RegistrationExports:
 
 
 def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tuple[list[str], list[str]]:
-    """The column names, and the keys of the questions among them."""
+    """Return the column names, and the keys of the questions among them."""
     questions = [
         question.key
         for question in cached_event.event.spec.form.questions
@@ -292,6 +293,9 @@ def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
 
 
 def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
+    """Return a registration's entry id and rank in the event's ticket draw, or no cells if they do not
+    apply.
+    """
     if spec.draw is None or isinstance(row, SeatRow):
         return []
     return [row.entry.id, row.entry.place] if row.entry and row.entry.listed else [None, None]
@@ -315,7 +319,7 @@ def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
 def _extra_cells(
     row: RegistrationOut | SeatRow, questions: list[str], metadata_keys: list[str], days: list[str]
 ) -> Iterable[Any]:
-    """The cells after the standard columns: answers, metadata, note, tags, and amounts or days."""
+    """Yield the cells after the standard columns: answers, metadata, note, tags, and amounts or days."""
     answers, metadata = row.answers or {}, row.metadata or {}
     for question in questions:
         answer = answers.get(question)

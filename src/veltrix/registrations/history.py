@@ -1,8 +1,9 @@
 """The timeline of a registration, for its organizer: GET /v1/registrations/{ref}/history.
 
-It merges facts, audit log entries, mails and notes. The ledger has no index of facts by registration, so they
-are found through the holder's commands and through the notices that refer to them. The audit log names the
-organizer who sent a command; for other commands, the actor is read from the command log.
+The timeline merges facts (committed state changes), audit log entries, mails and notes. The database has no
+index of facts by registration, so facts are found through the holder's commands and through the notices
+(mails and webhooks) that refer to them. The audit log names the organizer who sent a command; other actors
+are read from the command log. In fields, `seat` is a ticket number and `category` a ticket type.
 """
 
 from __future__ import annotations
@@ -99,9 +100,11 @@ _NAMED_BY_REASON: Final = frozenset(
         REFUNDED_ELSEWHERE,
     }
 )
+"""Fact reasons that are shown as the entry's kind, instead of the fact's own kind."""
 _BOOKKEEPING: Final = frozenset(
     {PAYMENT_QUESTION, REFUND_PROGRESS, ACCOUNT_SETTLED, CHARGEBACK, TEST_PAYMENT}
 )
+"""Fact reasons that are omitted from the history."""
 _MONEY_REASONS: Final[dict[str | None, str]] = {
     REFUND: REFUND,
     REFUND_FAILED: REFUND_FAILED,
@@ -119,6 +122,7 @@ _ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
     EntryKind.REVERSAL: MISTAKEN,
 }
 _ELSEWHERE: Final = (Pot.OUTSIDE, Pot.TRANSIT)
+"""The accounting journal's accounts ("pots") for money that is outside the registration."""
 _HOLDERS_MAX: Final = 10
 
 _LogPosition = tuple[int, int]
@@ -226,12 +230,12 @@ class HistoryOperations:
         return History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]])
 
     async def _load_deliveries(self, registration: Registration) -> list[Delivery]:
-        """The deliveries of all notices about a registration: mails and webhooks."""
+        """Return the deliveries of all notices about a registration: mails and webhooks."""
         query = Wanted(registration=registration.id)
         return await self._deliveries.search(query, None, limits.HISTORY_MAX_ROWS)
 
     async def _load_facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:
-        """The facts about a registration that can be found, in order."""
+        """Return the facts about a registration that can be found, in order."""
         queries = self._queries
         facts = {
             (numbered.partition, numbered.seq): numbered
@@ -273,7 +277,7 @@ class HistoryOperations:
     async def _find_actor(
         self, numbered: NumberedFact, audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> tuple[str | None, str | None]:
-        """The kind of actor that caused a fact, and the name of the organizer's key or member. None if
+        """Return the kind of actor that caused a fact, and the name of the organizer's key or member. None if
         unknown."""
         fact, position = numbered.fact, (numbered.partition, numbered.offset)
         if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK, ERASURE):
@@ -301,9 +305,10 @@ def _money_reason(fact: Fact) -> str | UnsetType:
 
 
 def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
-    """Return the amount that a fact retained or released by decision, or else the net amount received.
+    """Return the amount to show for a fact: the amount kept as a fee or marked for refund, or else the net
+    amount received.
 
-    Facts of old rules and of test mode have no journal entries, so the change in the amount paid is used.
+    Facts from old rules versions and from test mode have no journal entries, so `paid_change_minor` is used.
     """
     assert fact.registration is not None, "only facts about a registration are loaded"
     if fact.registration.account is UNSET or fact.registration.is_test_mode:
@@ -321,7 +326,7 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
 def _audit_entries(
     audit_records: Iterable[Record[AuditLogRecord]], facts: Iterable[NumberedFact]
 ) -> Iterator[tuple[int, HistoryEntry]]:
-    """History entries for the audit records that no fact or note already covers."""
+    """Yield history entries for the audit records that no fact or note already covers."""
     covered = {(fact.partition, fact.offset) for fact in facts if fact.fact.reason != REFUND_PROGRESS}
     for record in audit_records:
         audit_entry, at_ms = record.value, record.document.created_ms
@@ -359,14 +364,14 @@ def _legacy_check_ins(
 
 
 def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Event) -> bool:
-    """Whether to leave a notice out of the history: it is a webhook, or a request or reminder to pay that
-    is not needed."""
-    notice, is_on = delivery.notice, event.status is not EventStatus.CANCELLED
+    """Return whether to leave a notice out of the history: it is a webhook, or a request or reminder to pay
+    that is not needed."""
+    notice, takes_place = delivery.notice, event.status is not EventStatus.CANCELLED
     is_scheduled = delivery.status is NoticeStatus.PENDING
     if notice.is_delayed_request:
-        is_due = is_on and awaits_payment(registration)
+        is_due = takes_place and awaits_payment(registration)
         return delivery.detail == NOTHING_TO_PAY or (is_scheduled and not is_due)
-    is_due = is_on and has_days_to_pay(registration)
+    is_due = takes_place and has_days_to_pay(registration)
     return notice.to_endpoint or (is_scheduled and notice.kind == NoticeKind.PAYMENT_DUE and not is_due)
 
 
@@ -407,8 +412,8 @@ def _note_entry(change: NoteChange) -> tuple[int, HistoryEntry]:
 
 
 async def facts_about(queries: Queries, registration: Registration) -> list[NumberedFact]:
-    """The facts that directly resulted from commands about a registration, in order. Follows ticket transfers
-    back to previous holders."""
+    """Return the facts that directly resulted from commands about a registration, in order. Follows ticket
+    transfers back to previous holders."""
     facts, holders = dict[int, NumberedFact](), [registration.person]
     for person in holders:
         async for _, fact in history_of(queries, registration.event, person):

@@ -1,4 +1,8 @@
-"""Verifies the link of the invitation that a registration accepts, and looks up what it allows later."""
+"""Verifies the invitation link sent with a new registration, and looks up how many companions an invitee may
+bring.
+
+`person` is the keyed hash of an e-mail address. Invitations are numbered per event and stored in blocks.
+"""
 
 from __future__ import annotations
 

@@ -116,7 +116,7 @@ class RegistrationListOperations:
         return RegistrationPage(rows, next_cursor)
 
     async def _search(self, cached_event: CachedEvent, query: dict[str, str], limit: int) -> RegistrationPage:
-        """The registrations that a search in personal data finds, the newest first."""
+        """Return the registrations that a search in personal data finds, the newest first."""
         selection = {name: query[name] for name in SELECTION if name in query}
         cursor_scope = blake2b(
             repr((cached_event.event.id, selection, query.get("email"))).encode(), digest_size=16
@@ -144,7 +144,8 @@ class RegistrationListOperations:
     async def _find_by_email(
         self, row_filter: Filter, email: str, after_arrival: int, limit: int
     ) -> tuple[dict[str, list[int]], list[Registration]]:
-        """The registrations in which a person is contact or attendee, and the numbers of their tickets."""
+        """Return the registrations in which a person is contact or attendee, and the numbers of their
+        tickets."""
         ticket_numbers: dict[str, list[int]] = {}
         registrations: list[Registration] = []
         async with aclosing(

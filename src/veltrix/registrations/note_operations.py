@@ -131,7 +131,7 @@ class NoteOperations:
 
 
 def note_faults(body: NoteBody) -> Iterator[FieldFault]:
-    """The validation errors in a change of a note."""
+    """Yield the validation errors in a change of a note."""
     if body.text is not UNSET and has_encoding_error(body.text):
         yield FieldFault("/text", "broken_text")
     lists = {"tags": body.tags or [], "add_tags": body.add_tags, "remove_tags": body.remove_tags}

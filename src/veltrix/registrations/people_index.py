@@ -1,9 +1,11 @@
-"""An in-memory search index of registrations: finds any part of a name, an address, an answer or a note, and
-keeps the totals for summaries and reports.
+"""An in-memory index for substring search in names, addresses, answers and notes.
 
-Personal data is encrypted at rest, so an event's registrations are decrypted at its first search; each later
-search first applies the new facts. The index runs outside the process that handles registrations
-(`app/people_search.py`).
+It also keeps the totals for summaries and reports.
+
+Personal data is encrypted at rest, so an event's registrations are decrypted at its first search. Each later
+search first applies the new facts (committed state changes). The index runs outside the process that handles
+registrations (`app/people_search.py`). Folded text ignores case and accents, and `registration.seats` are
+tickets.
 """
 
 from __future__ import annotations
@@ -61,21 +63,20 @@ them could equal a short name."""
 
 @dataclass(slots=True)
 class _IndexEntry:
-    """A registration with its searchable text, and its answers and metadata as (key, folded text) pairs.
-
-    `codes` are its id and payment references, each at the start of a line. `statement` and `payment_states`
-    are cached because computing them would dominate a search. `report_answers` is None if the registration
-    was cancelled while waitlisted, which reports ignore.
-    """
+    """The searchable data of one registration. `answers` and `metadata` are (key, folded text) pairs."""
 
     registration: Registration
     text: str
     codes: str
+    """The registration's id and payment references, each at the start of a line."""
     answers: tuple[tuple[str, str], ...] = ()
     metadata: tuple[tuple[str, str], ...] = ()
     report_answers: ReportAnswers | None = None
+    """The answers counted in reports, or None if the registration was cancelled while waitlisted."""
     mailbox: str = ""
+    """The contact's normalized address, used to detect many unpaid orders from one mailbox."""
     statement: Statement | None = None
+    """The amounts owed and paid. Cached like `payment_states`, because computing them is slow."""
     payment_states: tuple[PaymentState, ...] = ()
 
 
@@ -121,7 +122,7 @@ class _EventIndex:
         return suspicious_groups(self.event.spec, orders)
 
     def failed(self) -> bool:
-        """Whether the initial load failed and must be retried."""
+        """Return whether the initial load failed and must be retried."""
         return self.loading is not None and self.loading.done() and self.loading.exception() is not None
 
 
@@ -214,7 +215,7 @@ class PeopleIndex:
         return replace(index.report.counts(query), complete=complete)
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """A page of the event's payments and refunds, the newest first."""
+        """Return a page of the event's payments and refunds, the newest first."""
         index, complete = await self._updated_index(event)
         if index.movements is None:
             index.movements = payment_movements(
@@ -237,7 +238,7 @@ class PeopleIndex:
         self._events.clear()
 
     async def _updated_index(self, event: str) -> tuple[_EventIndex, bool]:
-        """The event's up-to-date index, and whether it is fully loaded. Waits briefly for a load in
+        """Return the event's up-to-date index, and whether it is fully loaded. Waits briefly for a load in
         progress."""
         index = await self._get_or_start_loading(event)
         complete = index.loading is not None and index.loading.done()
@@ -384,7 +385,7 @@ class PeopleIndex:
                 index.count(entry)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
-        """Whether the registration was cancelled before it got a seat."""
+        """Return whether the registration was cancelled before it got a seat."""
         if registration.status is not RegistrationStatus.CANCELLED or registration.hold_number:
             return False
         event, person = registration.event, registration.person
@@ -401,8 +402,11 @@ class PeopleIndex:
 
 
 def _booked_into(entries: list[_IndexEntry], event: Event, key: str) -> list[_IndexEntry]:
-    """The active orders in the slot or row with this key. Once all of it is cancelled, former bookings
-    count, so that the organizer can still reach those people."""
+    """Return the active registrations in the time slot, or row of slots, with this key.
+
+    If all matching slots are cancelled, cancelled tickets match too, so that the organizer can reach their
+    holders.
+    """
     slots = {slot.key: slot for slot in event_slots(event.spec) if key in (slot.key, slot.row.key)}
     is_cancelled = all(slot.is_closed for slot in slots.values())
     return [
@@ -414,25 +418,25 @@ def _booked_into(entries: list[_IndexEntry], event: Event, key: str) -> list[_In
 
 
 def _has_value(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:
-    """Whether the key has this text. An empty text matches if the key is absent."""
+    """Return whether the key has this text. An empty text matches if the key is absent."""
     return (key, text) in pairs if text else all(other_key != key for other_key, _ in pairs)
 
 
 def _interned(pairs: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
-    """The pairs with their texts folded, and all strings interned to save memory."""
+    """Yield the pairs with their texts folded, and all strings interned to save memory."""
     for key, text in pairs:
         yield sys.intern(key), sys.intern(fold_name(text.strip()))
 
 
 def _duplicate_entries(entries: Iterable[_IndexEntry]) -> list[_IndexEntry]:
-    """The active registrations of people who have more than one."""
+    """Return the active registrations of people who have more than one."""
     active = [entry for entry in entries if entry.registration.status in ACTIVE]
     counts = Counter(entry.registration.person for entry in active)
     return [entry for entry in active if counts[entry.registration.person] > 1]
 
 
 def _search_text(registration: Registration, data: PersonalData) -> str:
-    """The text for substring search, one part per line so that no match spans two parts."""
+    """Return the text for substring search, one part per line so that no match spans two parts."""
     numbers = {f"#{ticket.number}#" for ticket in registration.seats}
     parts = (
         part
@@ -445,20 +449,20 @@ def _search_text(registration: Registration, data: PersonalData) -> str:
 
 
 def _seated_at(entries: Iterable[_IndexEntry], text: str) -> set[str]:
-    """The registrations on a seat, such as `E/9` or `Stalls/E/9`, or in a row, such as `E/`."""
+    """Return the registrations on a seat, such as `E/9` or `Stalls/E/9`, or in a row, such as `E/`."""
     if "/" not in text:
         return set()
-    wanted = "/" + text.strip().removeprefix("/").replace(TABLE_MARK, "").casefold()
+    suffix = "/" + text.strip().removeprefix("/").replace(TABLE_MARK, "").casefold()
     return {
         entry.registration.id
         for entry in entries
         for seat in (key.replace(TABLE_MARK, "").casefold() for key in entry.registration.spots().values())
-        if f"/{seat}".endswith(wanted) or f"/{seat.rpartition('/')[0]}/".endswith(wanted)
+        if f"/{seat}".endswith(suffix) or f"/{seat.rpartition('/')[0]}/".endswith(suffix)
     }
 
 
 def _search_codes(registration: Registration) -> str:
-    """The registration's id, and its payment references in the ways that payers write them."""
+    """Return the registration's id, and its payment references in the ways that payers write them."""
     codes = [fold_name(registration.id)]
     for reference in map(str.lower, payment_references(registration)) if registration.seats else ():
         codes += reference, reference.replace("-", ""), *reference.split("-")
@@ -466,7 +470,7 @@ def _search_codes(registration: Registration) -> str:
 
 
 def _spellings(parts: Iterable[str]) -> set[str]:
-    """Each text in its folded and its phonetic form."""
+    """Return each text in its folded and its phonetic form."""
     return {spelling for part in parts for spelling in (fold_name(part), search_key(part))}
 
 
@@ -481,7 +485,7 @@ def _searchable_texts(person: Person) -> Iterable[str]:
 
 
 def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tuple[str, str]]:
-    """The answers for the registration and its active tickets, as text."""
+    """Yield the answers for the registration and its active tickets, as text."""
     person = data.person
     answer_sets = [] if person is None else [person.answers]
     for index, ticket in enumerate(registration.seats if person is not None or data.seats else ()):

@@ -1,7 +1,11 @@
 """Creates registrations: POST /v1/events/{event}/registrations.
 
-The handler validates the body, encrypts the personal data and submits a `Register` command to the log. This
-is the hot path: it waits only for the log and the decision. Imports build their commands here too.
+The handler validates the body, encrypts the personal data and appends a `Register` command to the log. The
+decider (the processing service) then accepts or refuses the command. This is the hot path, so it waits only
+for the log and the decision. Imports build their commands here too.
+
+In fields, `seats` are tickets, `category` is a ticket type, `spot` a reserved seat and `date` an occurrence
+of a series.
 """
 
 from __future__ import annotations
@@ -84,11 +88,13 @@ def validate_registration(
     moved: bool = False,
     unmailed: bool = False,
 ) -> tuple[str, int]:
-    """Validate a registration; return the canonical e-mail address and the form version. Raises `Problem`.
+    """Validate a registration, and return the canonical e-mail address and the form version.
 
-    `incomplete`: required questions may be unanswered. `named`: each ticket needs a named attendee.
-    `moved`: another date has accepted the order, so no answer or address can refuse it.
-    `unmailed`: the organizer sends no ticket, so the contact's address may be empty.
+    Raises `Problem`.
+
+    If `incomplete` is set, required questions may be unanswered. If `named` is set, each ticket needs an
+    attendee name. `moved` marks a rebooking from another occurrence, which was accepted before, so validation
+    errors are ignored. `unmailed` means that no ticket is mailed, so the contact's address may be empty.
     """
     email, faults = check_register(body, private_domains)
     if unmailed and not body.contact.email:
@@ -100,11 +106,13 @@ def validate_registration(
     # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
     if (answered or form.questions) and version == form.version:
-        chosen = [
+        ticket_types = [
             () if spec.is_donation(ticket.category) else (ticket.category, *dict(ticket.all_addons()))
             for ticket in body.seats
         ]
-        faults += check_answers(form, body.answers, [ticket.answers or {} for ticket in body.seats], chosen)
+        faults += check_answers(
+            form, body.answers, [ticket.answers or {} for ticket in body.seats], ticket_types
+        )
     if answered:
         faults += check_limits(
             form, spec.starts_local, body.answers, (ticket.answers or {} for ticket in body.seats)
@@ -112,9 +120,13 @@ def validate_registration(
     if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]
     elif faults:
-        later = tuple(f"/seats/{index}/" for index, ticket in enumerate(body.seats) if ticket.answers_later)
+        deferred_prefixes = tuple(
+            f"/seats/{index}/" for index, ticket in enumerate(body.seats) if ticket.answers_later
+        )
         faults = [
-            fault for fault in faults if fault.code not in UNANSWERED or not fault.field.startswith(later)
+            fault
+            for fault in faults
+            if fault.code not in UNANSWERED or not fault.field.startswith(deferred_prefixes)
         ]
     if named:
         faults = [*faults, *_missing_attendee_faults(body, spec)]
@@ -152,7 +164,8 @@ def _check_requested_seats(event: Event, body: RegisterBody) -> None:
 
 
 def _missing_attendee_faults(body: RegisterBody, spec: EventSpec) -> list[FieldFault]:
-    """A fault for each ticket without an attendee. The first ticket is the contact's and needs none."""
+    """Return a fault for each ticket without an attendee. The first ticket is the contact's and needs
+    none."""
     return [
         FieldFault(f"/seats/{index}/attendee", "no_attendee")
         for index, ticket in enumerate(body.seats)
@@ -308,6 +321,9 @@ class RegisterHandler:
     async def _check_may_arrange(
         self, request: HttpRequest, cached_event: CachedEvent, body: RegisterBody
     ) -> None:
+        """Raise `Problem` unless the caller may use the organizer-only fields `arrangement`, `paid` and
+        `mail`.
+        """
         if request.key is None:
             raise Problem("organizers_only")
         if body.paid is True and body.arrangement not in (UNSET, Arrangement.PAY_LATER):
@@ -319,21 +335,27 @@ class RegisterHandler:
     async def limit_total(
         self, cached_event: CachedEvent, envelope: Envelope, shown_minor: int | None
     ) -> None:
-        """Have the registration refused if it costs more than a page has shown. Older rules cannot do so."""
+        """Cap the command's total at the price shown to the buyer, if the partition's rules version
+        supports a cap.
+        """
         if shown_minor is not None and await self._submitter.gateway.has_journal(cached_event.partition):
             assert isinstance(envelope.body, Register)
             envelope.body.max_total_minor = shown_minor
 
     async def limit_unpaid(
-        self, request: HttpRequest, entry: CachedEvent, envelope: Envelope, email: str
+        self, request: HttpRequest, cached_event: CachedEvent, envelope: Envelope, email: str
     ) -> None:
         """Subject the registration to the event's limit on unpaid tickets."""
-        await self._submitter.origins.add_to(envelope, request, entry, email)
+        await self._submitter.origins.add_to(envelope, request, cached_event, email)
 
     async def _earlier_decision(
         self, identity: RequestIdentity, cached_event: CachedEvent, body: RegisterBody
     ) -> DecidedCommand | None:
-        """The decision about the same request, which was valid before the form or a setting changed."""
+        """Return the decision on an earlier attempt of this request, if any.
+
+        A retry must get the original response, even if a changed form or setting has since made the body
+        invalid.
+        """
         if identity.generated_key:
             return None
         command = self._submitter.command_id(identity, cached_event)
@@ -508,6 +530,6 @@ class RegisterHandler:
                 person.seat_answers[index] = None
             key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-            box = encrypt_person(guest, key, nonce, event_id, bound_to[0], key_id, bound_to[1])
-            guests.append(Guest(cached_event.hashes.person(email), box))
+            payload = encrypt_person(guest, key, nonce, event_id, bound_to[0], key_id, bound_to[1])
+            guests.append(Guest(cached_event.hashes.person(email), payload))
         return tuple(guests) if any(guests) else None

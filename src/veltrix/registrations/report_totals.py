@@ -1,7 +1,9 @@
 """Running totals of an event's sales and form answers, kept by the search index (`people_index.py`) for
 reports.
 
-Sales are counted per quarter of an hour, so that they can be summed by day in any time zone.
+Sales are counted per quarter of an hour, so that they can be summed by day in any time zone. `category` is a
+ticket type's key. A `Standing` counts the people who have a seat (`places`), have not paid, or are
+waitlisted.
 """
 
 from __future__ import annotations
@@ -50,14 +52,15 @@ ReportAnswers = tuple[tuple[AnswerPair, ...], ...]
 
 
 class _AnswerGroup(NamedTuple):
-    """Registrations or tickets whose answers are counted together, because they have the same `places`: pairs
-    of a ticket type and a state.
+    """The key under which the answers of similar registrations or tickets are counted together.
 
-    There are few such groups, so counting is fast.
+    There are few distinct groups, so summing them is fast.
     """
 
     ticket: bool
+    """Whether the group counts tickets rather than registrations."""
     places: tuple[tuple[str, int], ...]
+    """The (ticket type, state) pairs of the tickets and add-ons."""
     unpaid: bool
 
     def best_state(self, category: str) -> int | None:
@@ -133,20 +136,20 @@ class ReportTotals:
             if state is None:
                 continue
             for (question, value), count in counts.items():
-                standing = (
+                head_count = (
                     answers[question].setdefault(value, Standing()) if question else everybody[group.ticket]
                 )
                 if state == _WAITING:
-                    standing.waiting += count
+                    head_count.waiting += count
                 else:
-                    standing.places += count
-                    standing.unpaid += count * group.unpaid
+                    head_count.places += count
+                    head_count.unpaid += count * group.unpaid
         top_answers = {question: _top_answers(values) for question, values in answers.items()}
         return Counts(sales, days, everybody[False], everybody[True], top_answers)
 
 
 def report_answers_of(registration: Registration, data: PersonalData) -> ReportAnswers:
-    """The answers for a registration and for each of its active tickets, except erased ones."""
+    """Return the answers for a registration and for each of its active tickets, except erased ones."""
     person = data.person
     groups = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
     for index, ticket in enumerate(registration.seats):
@@ -184,7 +187,7 @@ def _normalize_answer(answer: str | bool | float) -> AnswerValue:
 
 
 def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
-    """The most frequent answers to a question."""
+    """Return the most frequent answers to a question."""
     respondents = values.pop(_ANY)
     ranked = sorted(values.items(), key=lambda item: (-item[1].places, -item[1].waiting, str(item[0])))
     return Answered(
@@ -204,8 +207,8 @@ def _number(answer: AnswerValue) -> float:
 
 
 def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
-    """The state of a ticket or add-on; None if it does not count, because it expired, was refused, left the
-    waitlist or was transferred."""
+    """Return the state of a ticket or add-on; None if it does not count, because it expired, was refused,
+    left the waitlist or was transferred."""
     status = registration.status
     if status in SEATED and ticket.active:
         return _SEATED if ticket.has_place else _WAITING
@@ -220,14 +223,14 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
 
 
 def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
-    """The part of a ticket's price that was paid with a test key."""
+    """Return the part of a ticket's price that was paid with a test key."""
     account = registration.account
-    if account is UNSET or not (tests := account.test_payments):
+    if account is UNSET or not (test_payments := account.test_payments):
         return 0
     return sum(
         funds.amount_minor
         for funds in account.funds
-        if funds.payment in tests and funds.seat == ticket.number and funds.pot is Pot.PRICE
+        if funds.payment in test_payments and funds.seat == ticket.number and funds.pot is Pot.PRICE
     )
 
 

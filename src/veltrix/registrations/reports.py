@@ -116,7 +116,7 @@ class ReportOperations:
         return await self.build_report(event, query, request.language)
 
     async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
-        """The report of an event. Raises `Problem` for an unknown category."""
+        """Return the report of an event. Raises `Problem` for an unknown category."""
         category = query.get("category", "")
         ticket_type_keys = [ticket_type.key for ticket_type in event.spec.categories]
         if "category" in query and category not in ticket_type_keys:
@@ -143,12 +143,12 @@ class ReportOperations:
 
 
 def included_tax(amount_minor: int, tax_bp: int) -> int:
-    """The tax included in a gross amount, at a rate in basis points."""
+    """Return the tax included in a gross amount, at a rate in basis points."""
     return round(amount_minor * tax_bp / (_BASIS_POINTS + tax_bp))
 
 
 def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
-    """The tax included in a ticket type's total sales. Parts of its price can have their own rates."""
+    """Return the tax included in a ticket type's total sales. Parts of its price can have their own rates."""
     parts = part_prices(ticket_type, amount_minor)
     taxes = [
         included_tax(part_minor, tax_part.rate_bp)
@@ -206,7 +206,8 @@ def _question_totals(
 def _unanswered(
     question: Question, event: Event, counts: Counts, category: str, answered: Standing
 ) -> People | None:
-    """How many were asked a question and gave no answer; None if the counts do not show who was asked."""
+    """Return how many were asked a question and gave no answer; None if the counts do not show who was
+    asked."""
     if question.only_if:
         return None
     total = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets

@@ -1,5 +1,9 @@
-"""Builds the rows that lists, exports and printouts show: registrations or tickets, with decrypted personal
-data and the organizer's notes."""
+"""Builds the rows of lists, exports and printouts: registrations or tickets, with decrypted personal data and
+the organizer's notes.
+
+In API names, `seat` means a ticket, `ticket` its signed QR code, `category` its type and `spot` its reserved
+seat.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +71,7 @@ class SeatRow(msgspec.Struct):
 
 
 def days_attended(spec: EventSpec, ticket: Ticket) -> dict[str, str]:
-    """When a ticket was last checked in on each of the event's days, by their keys."""
+    """Return when a ticket was last checked in on each of the event's days, by their keys."""
     return {
         visits.list_key: format_timestamp(visits.at_ms)
         for visits in ticket.visits or ()
@@ -84,7 +88,7 @@ class RegistrationRows:
     async def build(
         self, cached_event: CachedEvent, registrations: list[Registration]
     ) -> list[tuple[RegistrationOut, PersonalData]]:
-        """The row of each registration, paired with its decrypted data."""
+        """Return the row of each registration, paired with its decrypted data."""
         spec = cached_event.event.spec
         decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
@@ -102,7 +106,7 @@ class RegistrationRows:
     async def build_pages(
         self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
     ) -> AsyncIterator[Sequence[RegistrationOut | SeatRow]]:
-        """Pages of rows: one row per ticket if `by` is "seat", otherwise one per registration."""
+        """Yield pages of rows: one row per ticket if `by` is "seat", otherwise one per registration."""
         spec = cached_event.event.spec
         async for page in pages:
             rows = await self.build(cached_event, page)

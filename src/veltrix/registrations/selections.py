@@ -33,7 +33,7 @@ _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
 
 
 def _enum_list_param(name: str, meaning: str, values: Collection[StrEnum]) -> QueryParam:
-    """A query parameter that takes some of these values, separated by commas."""
+    """Return a query parameter that takes some of these values, separated by commas."""
     alternatives = "|".join(values)
     description = f"{meaning}, separated by commas: {', '.join(f'`{value}`' for value in values)}"
     return QueryParam(
@@ -120,7 +120,7 @@ SELECTION: Final = tuple(param.name for param in (*FILTERS, *SEARCHES))
 async def select_registration_ids(
     people: PeopleSearch, signer: Signer, event: Event, parameters: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """The ids of all registrations that are in a selection now, by `Registration.undrawn_arrival`.
+    """Return the ids of all registrations that are in a selection now, by `Registration.undrawn_arrival`.
 
     Waits until the search index has loaded the event. Raises `Problem` for an invalid parameter, and
     `Unavailable`.
@@ -133,7 +133,7 @@ async def select_registration_ids(
 
 
 def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) -> PeopleQuery:
-    """The search index query for a selection. Raises `Problem` for an invalid parameter."""
+    """Return the search index query for a selection. Raises `Problem` for an invalid parameter."""
     unknown = next((name for name in parameters if name not in SELECTION), None)
     if unknown is not None:
         raise invalid_query(unknown[:64], "unknown_field")
@@ -164,15 +164,18 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
 
 
 def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
-    """Return whether release 0.7.0 would refuse the selection, which then cannot be stored while the rules
-    version is pinned.
+    """Return whether the selection uses parameters that release 0.7.0 rejects.
+
+    Such a selection must not be stored while the deployment is pinned to an older version of the business
+    rules.
     """
     statuses = parameters.get("status", "").split(",")
     return "suspicious" in parameters or not _NEWER_STATUSES.isdisjoint(statuses)
 
 
 def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
-    """The conditions of a selection that need no personal data. Raises `Problem` for an invalid parameter."""
+    """Return the conditions of a selection that need no personal data. Raises `Problem` for an invalid
+    parameter."""
     ticket_types = event.spec.categories
     allowed = {
         "category": [ticket_type.key for ticket_type in ticket_types],
@@ -193,7 +196,7 @@ def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
 
 
 def _parse_registration_ids(text: str | None) -> frozenset[str] | None:
-    """The ids in the `registrations` parameter; None without it. Raises `Problem`."""
+    """Return the ids in the `registrations` parameter; None without it. Raises `Problem`."""
     if text is None:
         return None
     ids = frozenset(text.split(","))
@@ -205,7 +208,7 @@ def _parse_registration_ids(text: str | None) -> frozenset[str] | None:
 
 
 def _search_text(signer: Signer, event: Event, text: str) -> str:
-    """A pasted ticket code or payment reference as the index has it. Other texts are unchanged."""
+    """Convert a pasted ticket code or payment reference to its indexed form. Return other text unchanged."""
     for code in map(compact_code, (find_ticket_code(text) or "", *bare_codes(text))):
         if (ticket_number := signer.ticket_number_of(code)) is not None:
             return f"#{ticket_number}#"
@@ -227,7 +230,7 @@ def _parse_answer_filter(event: Event, text: str | None) -> tuple[str, str] | No
 def _parse_enum_list(
     query: Mapping[str, str], name: str, values: Collection[_Value]
 ) -> frozenset[_Value] | None:
-    """The values in a query parameter; None without it. Raises `Problem`."""
+    """Return the values in a query parameter; None without it. Raises `Problem`."""
     if name not in query:
         return None
     chosen = query[name].split(",")

@@ -1,4 +1,9 @@
-"""Detects networks and mailboxes that have suspiciously many unpaid orders."""
+"""Detects networks and mailboxes that block seats with suspiciously many unpaid orders.
+
+The search index uses the resulting groups for the event summary and the `suspicious` filter. A mailbox is a
+normalized e-mail address, and `registration.origin` identifies the network and mailbox that an order came
+from.
+"""
 
 from __future__ import annotations
 
@@ -15,13 +20,12 @@ from veltrix.ports.people_search import SuspiciousGroup
 
 
 def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]]) -> list[SuspiciousGroup]:
-    """Return the suspicious groups, largest first.
+    """Return the groups of suspicious orders, largest first.
 
-    An order is in at most one: its mailbox's, else its network's.
-
-    `orders` pairs each registration with its contact's mailbox; erased people have "" and are skipped. A
-    network whose buyers mostly confirmed their addresses is taken for a school or company. A network's group
-    contains only orders whose buyers can still be asked to confirm.
+    `orders` pairs each registration with its contact's mailbox. Erased contacts have an empty mailbox and are
+    skipped. Orders are grouped by mailbox first. The remaining orders are grouped by network, if their buyers
+    can still be asked to confirm their address. A network whose buyers have mostly confirmed is assumed to be
+    a school or company, and is not reported.
     """
     by_network, by_mailbox = (defaultdict[str, list[Registration]](list) for _ in range(2))
     verified = defaultdict[str, set[str]](set)

@@ -1,8 +1,9 @@
 """Ticket transfer by link: the holder creates an offer link, and anyone who opens it may accept the ticket.
 
-An offer is a signed token and is not stored. It ends when it is accepted, when the ticket gets a new holder
-in another way, or after `OFFER_DAYS`. Accepting submits a transfer on behalf of the previous holder, whose
-link then no longer shows the ticket.
+An offer is a signed token and is not stored. The signature covers the `holder` fields, version counters that
+rise with each transfer, so an offer ends when the ticket changes hands, or after `OFFER_DAYS`. Accepting
+submits a transfer on behalf of the previous holder, whose link then no longer shows the ticket. In fields,
+`seat` means a ticket and `category` a ticket type.
 """
 
 from __future__ import annotations
@@ -208,17 +209,20 @@ class TransferOfferOperations:
         return json_response(accepted, headers=[REPLAYED] if REPLAYED in response.headers else [])
 
     async def new_holder_link(self, registration: Registration, ticket: Ticket, *, split: bool) -> str:
-        """The new holder's link: to their own registration if the ticket was split off, otherwise to the
-        single ticket, which stays in the original registration (a waitlisted one, for example)."""
-        signer, following = self._links.signer, partial(following_holder, self._queries, registration.event)
+        """Return the new holder's link: to their own registration if the ticket was split off, otherwise to
+        the single ticket, which stays in the original registration (a waitlisted one, for example)."""
+        signer, next_holder_version = (
+            self._links.signer,
+            partial(following_holder, self._queries, registration.event),
+        )
         if split:
-            received = received_id(registration.id, ticket.number)
-            return signer.link(received, await following(received, None, 0))
-        holder = await following(registration.id, ticket.number, ticket.holder)
+            new_registration_id = received_id(registration.id, ticket.number)
+            return signer.link(new_registration_id, await next_holder_version(new_registration_id, None, 0))
+        holder = await next_holder_version(registration.id, ticket.number, ticket.holder)
         return signer.ticket_link(registration.id, ticket.number, holder)
 
     async def describe_offer(self, token: str, language: str) -> OfferOut:
-        """The offer as its recipient sees it. Raises `Problem` offer_over."""
+        """Return the offer as its recipient sees it. Raises `Problem` offer_over."""
         subject, ticket = await self.resolve_offer(token)
         registration, spec = subject.registration, subject.entry.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
@@ -255,8 +259,8 @@ class TransferOfferOperations:
         return subject, ticket
 
     async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Ticket]:
-        """The registration and ticket of an offer, with the access rights of the holder who made it. Raises
-        `Problem` offer_over.
+        """Return the registration and ticket of an offer, with the access rights of the holder who made it.
+        Raises `Problem` offer_over.
 
         `taken`: also resolve an accepted offer; the ticket then has its holder version from before the
         transfer.
@@ -292,7 +296,7 @@ class TransferOfferOperations:
 
 
 def transferable_ticket(registration: Registration, number: int) -> Ticket:
-    """The ticket with this number. Raises `Problem` if it is unknown or checked in."""
+    """Return the ticket with this number. Raises `Problem` if it is unknown or checked in."""
     ticket = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
     if ticket is None:
         raise Problem(Refusal.UNKNOWN_SEAT.value)

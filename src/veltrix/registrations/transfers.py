@@ -10,8 +10,8 @@ from veltrix.ports.queries import Queries
 
 
 async def follow_transfers(queries: Queries, registration: Registration) -> list[Registration]:
-    """The registrations that were created by transferring tickets of this one, and by further transfers of
-    those, up to a limited depth."""
+    """Return the registrations that were created by transferring tickets of this one, and by further
+    transfers of those, up to a limited depth."""
     descendants: list[Registration] = []
     sources = [registration]
     for _ in range(limits.PASSED_ON_FOLLOWED):

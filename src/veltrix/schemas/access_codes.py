@@ -113,7 +113,7 @@ class CodeBatchOut(msgspec.Struct):
 def parse_window(
     pointer: str, opens_at: str | None, closes_at: str | None, faults: list[FieldFault]
 ) -> Window | None:
-    """The period between two times, either of which may be missing; None if both are."""
+    """Return the period between two times, either of which may be missing; None if both are."""
     edges: list[int | None] = []
     for name, text in (("opens_at", opens_at), ("closes_at", closes_at)):
         ms = None if text is None else parse_instant(text)
@@ -134,7 +134,7 @@ def format_closes_at(window: Window | None) -> str | None:
 def parse_access_codes(
     bodies: list[AccessCodeIn], hashes: KeyedHashes, existing: Sequence[AccessCode], faults: list[FieldFault]
 ) -> Iterable[AccessCode]:
-    """The codes in a request. `existing` are the event's existing codes, which a body keeps by `id`."""
+    """Yield the codes in a request. `existing` are the event's existing codes, which a body keeps by `id`."""
     by_id = {code.hash[:CODE_ID_CHARS]: code for code in existing}
     for index, body in enumerate(bodies):
         pointer, encrypted = f"/access_codes/{index}", None
@@ -160,7 +160,7 @@ def parse_code_batches(bodies: list[CodeBatchIn], faults: list[FieldFault]) -> I
 def access_codes_out(
     spec: EventSpec, uses: dict[str, int] | None, hashes: KeyedHashes | None
 ) -> list[AccessCodeOut]:
-    """The event's codes, for its organizer; with `hashes`, also their texts."""
+    """Return the event's codes, for its organizer; with `hashes`, also their texts."""
     return [
         AccessCodeOut(
             code.hash[:CODE_ID_CHARS],
@@ -179,7 +179,7 @@ def access_codes_out(
 
 
 def code_batches_out(spec: EventSpec, uses: dict[str, int] | None) -> list[CodeBatchOut]:
-    """The event's batches, for its organizer."""
+    """Return the event's batches, for its organizer."""
     return [
         CodeBatchOut(
             batch.batch,

@@ -15,7 +15,8 @@ from veltrix.texts import texts
 
 
 def labels_for_answers(question: Question, language: str) -> Mapping[str, str]:
-    """The label of each possible answer by its stored value; empty for questions without fixed answers."""
+    """Return the label of each possible answer by its stored value; empty for questions without fixed
+    answers."""
     if question.kind is QuestionKind.COUNTRY:
         return country_names(language)
     if question.kind in YES_OR_NO:
@@ -25,7 +26,7 @@ def labels_for_answers(question: Question, language: str) -> Mapping[str, str]:
 
 
 def format_answer(answer: Answer | None, labels: Mapping[str, str]) -> str | int | float | None:
-    """An answer for display. Numbers stay numbers."""
+    """Return an answer for display. Numbers stay numbers."""
     if isinstance(answer, bool):
         answer = "true" if answer else "false"
     if isinstance(answer, list):

@@ -16,13 +16,14 @@ from veltrix.texts.plurals import babel_locale
 
 @cache
 def country_names(language: str) -> dict[str, str]:
-    """The name of each country by its code, sorted alphabetically, ignoring case and accents."""
+    """Return the name of each country by its code, sorted alphabetically, ignoring case and accents."""
     names = babel_locale(language).territories
     return {code: names[code] for code in sorted(COUNTRIES, key=lambda code: (fold_name(names[code]), code))}
 
 
 def frozen_country_name(code: str, language: str) -> str:
-    """The name that release 0.7.0 had for a country, or Babel's in a newer language. Empty for no country.
+    """Return the name that release 0.7.0 had for a country, or Babel's in a newer language. Empty for no
+    country.
 
     Babel's names change between its versions. But an invoice stores only the code and must always look the
     same, and a list that was exported once must remain readable.
@@ -37,7 +38,8 @@ def _frozen_names() -> dict[str, dict[str, str]]:
 
 @lru_cache(maxsize=1_024)
 def country_options(language: str, chosen: str) -> Markup:
-    """The `<option>` elements of all countries. Cached, because a form repeats them for each attendee."""
+    """Return the `<option>` elements of all countries. Cached, because a form repeats them for each
+    attendee."""
     return Markup("\n").join(
         Markup('<option value="{}"{}>{}</option>').format(code, _SELECTED if code == chosen else "", name)
         for code, name in country_names(language).items()

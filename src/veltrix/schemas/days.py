@@ -141,10 +141,10 @@ def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[Fie
 
 
 def _keys(entries: Sequence[DayIn], current: Sequence[Day]) -> list[str]:
-    """Return a key for each entry.
+    """Return a key for each requested day.
 
-    A missing key is that of the existing day with the same date, else of an existing day that would otherwise
-    be dropped, else a new one.
+    A day without a key takes the key of the existing day with the same date. Failing that, it reuses the key
+    of an existing day that would otherwise be dropped, or gets a new key.
     """
     keys = [entry.key for entry in entries]
     for index, entry in enumerate(entries):
@@ -161,26 +161,29 @@ def _spare_keys(taken: set[str], current: Sequence[Day]) -> Iterator[str]:
 
 
 def _expand(body: DayRuleIn, zone: str, faults: list[FieldFault]) -> list[DayIn]:
-    """The days of a rule, all at the same local times; only the first if the rule is invalid."""
-    first = [DayIn(body.starts_at, body.ends_at)]
+    """Expand a recurrence rule into days with the same local times.
+
+    Return only the first day if the rule is invalid.
+    """
+    first_day_only = [DayIn(body.starts_at, body.ends_at)]
     starts, ends = parse_local_time(body.starts_at), parse_local_time(body.ends_at)
     if starts is None or ends is None or not is_time_zone(zone):
-        return first  # validating the event reports it
-    written = Recurrence(f"{starts:{LOCAL_TIME_FORMAT}}", body.rule, without=tuple(body.without))
-    calendar = read_recurrence(written, zone)
+        return first_day_only  # validating the event reports it
+    recurrence = Recurrence(f"{starts:{LOCAL_TIME_FORMAT}}", body.rule, without=tuple(body.without))
+    calendar = read_recurrence(recurrence, zone)
     too_many = FieldFault("/days/rule", "many_days", {"most": limits.EVENT_DAYS_MAX})
     if rule_faults := list(validate_recurrence(calendar, zone)):
         faults += (
             too_many if fault.code == "many_dates" else fault._replace(field=f"/days{fault.field}")
             for fault in rule_faults
         )
-        return first
+        return first_day_only
     if not timedelta() < ends - starts < timedelta(days=limits.PROGRAMME_DAYS_MAX):
-        return first
+        return first_day_only
     times = expand_recurrence(calendar, zone, datetime.min, 0) if is_finite(calendar, zone) else None  # noqa: DTZ901 - local
     if times is None or len(times) > limits.EVENT_DAYS_MAX:
         faults.append(too_many)
-        return first
+        return first_day_only
     if not times:
         faults.append(FieldFault("/days/without", "no_day_left"))
-    return [DayIn(*existing_times(start, start + (ends - starts), zone)) for start in times] or first
+    return [DayIn(*existing_times(start, start + (ends - starts), zone)) for start in times] or first_day_only

@@ -1,4 +1,8 @@
-"""The published proof of a draw, as `docs/api/draw-protocol.md` defines it."""
+"""The published data with which anyone can verify a draw (a ticket lottery).
+
+`docs/api/draw-protocol.md` defines the fields. `chain_hash`, `public_key`, `round` and `signature` refer to
+the public randomness beacon that decides the draw.
+"""
 
 from __future__ import annotations
 

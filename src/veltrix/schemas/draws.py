@@ -1,4 +1,10 @@
-"""The API bodies of an event's draw. Their docstrings are published in the OpenAPI description."""
+"""The API bodies of an event's draw (a ticket lottery).
+
+Their docstrings are published in the OpenAPI description.
+
+`beacon` says whether a public source of randomness is used. `commitment` is a hash that fixes the server's
+secret before the draw.
+"""
 
 from __future__ import annotations
 
@@ -51,5 +57,5 @@ def draw_out(draw: Draw | None) -> DrawOut | None:
 
 
 def editable_draw(draw: Mapping[str, Any] | None) -> dict[str, Any] | None:
-    """A `DrawOut` in JSON as its organizer would send it."""
+    """Reduce a JSON `DrawOut` to the writable fields of `DrawIn`."""
     return None if draw is None else {name: draw[name] for name in DrawIn.__struct_fields__}

@@ -26,7 +26,7 @@ _SHORT_DOMAIN_CHARS: Final = 7
 
 
 def suggest_email_correction(email: str) -> str | None:
-    """The address that was probably meant; None if nothing looks wrong."""
+    """Return the address that was probably meant; None if nothing looks wrong."""
     local, _, domain = email.strip().rpartition("@")
     domain = domain.lower()
     if not local or not domain or domain in DOMAINS:
@@ -42,7 +42,7 @@ def _intended_domain(domain: str) -> str | None:
 
 
 def _is_typo(typed: str, known: str) -> bool:
-    """Whether one letter is missing, added or replaced, or two adjacent ones are swapped."""
+    """Return whether one letter is missing, added or replaced, or two adjacent ones are swapped."""
     shorter, longer = sorted((typed, known), key=len)
     first_difference = next(
         (index for index, letter in enumerate(shorter) if letter != longer[index]), len(shorter)

@@ -61,7 +61,7 @@ from veltrix.web.problems import FieldFault, invalid_body
 def parse_event_spec(
     body: EventIn, hashes: KeyedHashes, current: EventSpec | None = None
 ) -> tuple[EventSpec, list[FieldFault]]:
-    """The specification in a body, and its faults.
+    """Return the specification in a body, and its faults.
 
     `current` is the event's current specification. Its access codes keep the rules of the first release until
     they change.
@@ -153,7 +153,7 @@ def _parse_windows(body: EventIn, faults: list[FieldFault]) -> tuple[Window, ...
 
 
 def _parse_instructions(body: EventIn, faults: list[FieldFault]) -> Text | None:
-    """The organizer's additional instructions for bank transfers."""
+    """Return the organizer's additional instructions for bank transfers."""
     transfer = body.payment.transfer if body.payment else None
     if transfer is None or transfer.instructions is None:
         return None
@@ -161,7 +161,7 @@ def _parse_instructions(body: EventIn, faults: list[FieldFault]) -> Text | None:
 
 
 def _parse_form(body: FormIn, faults: list[FieldFault], current: EventSpec | None) -> Form:
-    """The form. Each question keeps its removed choices, because stored answers may refer to them."""
+    """Return the form. Each question keeps its removed choices, because stored answers may refer to them."""
     current_questions = (
         {} if current is None else {question.key: question for question in current.form.questions}
     )
@@ -200,8 +200,8 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
 
 
 def _existing_parts(parts: list[str], body: EventIn) -> list[str]:
-    """The prefix of a path that exists in the body, which may have a plain string instead of a translated
-    text."""
+    """Return the prefix of a path that exists in the body, which may have a plain string instead of a
+    translated text."""
     value: object = body
     for depth, part in enumerate(parts):
         if isinstance(value, str):

@@ -740,7 +740,7 @@ def _form_out(spec: EventSpec) -> FormOut:
 
 
 def seats_out(view: EventView, *, full: bool = False) -> Seats:
-    """The free seats of an event. `full` includes the pools of hidden tickets, for the organizer."""
+    """Return the free seats of an event. `full` includes the pools of hidden tickets, for the organizer."""
     hidden = set() if full else hidden_pools(view.event.spec)
     return Seats(
         view.event.id,
@@ -756,6 +756,6 @@ def seats_out(view: EventView, *, full: bool = False) -> Seats:
 
 
 def editable_fields(event: Event) -> dict[str, Any]:
-    """The event as its organizer would send it, as the base of a merge patch."""
+    """Return the event as its organizer would send it, as the base of a merge patch."""
     shown = msgspec.to_builtins(event_out(event, "", full=True))
     return dict(without_read_only(shown, EventIn, EventOut))

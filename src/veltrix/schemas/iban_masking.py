@@ -1,5 +1,7 @@
-"""Hides people's IBANs from viewers and from keys that may only read. Only those who may make refund files
-need them."""
+"""Masks IBANs in API responses to read-only members and API keys.
+
+Full IBANs are needed only to create refund files for the bank, which requires write access.
+"""
 
 from __future__ import annotations
 

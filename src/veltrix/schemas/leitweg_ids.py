@@ -14,6 +14,7 @@ _AFFIXES: Final = re.compile(r"^(\D*:|LEITWEG-?ID)?\W*(0204:)?")
 
 
 def parse_leitweg_id(text: str) -> str | None:
-    """The entered ID as it is written on invoices; None if its format or its check digits are wrong."""
+    """Return the entered ID as it is written on invoices; None if its format or its check digits are
+    wrong."""
     leitweg_id = _AFFIXES.sub("", unwrapped(plain_text(text)).replace(" ", "").upper())
     return leitweg_id if leitweg.is_valid(leitweg_id) else None

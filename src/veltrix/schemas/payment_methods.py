@@ -149,7 +149,7 @@ class PaymentOut(msgspec.Struct):
 def parse_payment_terms(
     body: PaymentIn | None, instructions: Text | None, faults: list[FieldFault]
 ) -> PaymentTerms | None:
-    """The payment methods in a request; `instructions` are those of its bank transfer."""
+    """Return the payment methods in a request; `instructions` are those of its bank transfer."""
     if body is None:
         return None
     transfer_body, online = body.transfer, None
@@ -222,8 +222,8 @@ def discounts_out(spec: EventSpec, shown: Container[str]) -> list[QuantityDiscou
 def parse_full_refund(
     text: str | None, current: EventSpec | None, faults: list[FieldFault]
 ) -> FullRefund | None:
-    """The offer of a full refund until this time. If the time is unchanged, the existing offer is kept, and
-    with it who is eligible."""
+    """Return the offer of a full refund until this time. If the time is unchanged, the existing offer is
+    kept, and with it who is eligible."""
     existing = None if current is None else current.full_refund
     if text is None or (existing is not None and text == format_timestamp(existing.until_ms)):
         return None if text is None else existing
@@ -235,5 +235,5 @@ def parse_full_refund(
 
 
 def is_sepa(iban: str) -> bool:
-    """Whether this IBAN, without spaces, can receive a SEPA bank transfer."""
+    """Return whether this IBAN, without spaces, can receive a SEPA bank transfer."""
     return is_iban(iban) and _SEPA_IBAN_LENGTHS.get(iban[:2]) == len(iban)

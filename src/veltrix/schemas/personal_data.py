@@ -1,5 +1,8 @@
-"""Decrypts the personal data of registrations with keys from the vault. Erasing a person destroys their keys;
-their data then reads as None."""
+"""Decrypts the personal data of registrations with keys from the vault (the key store).
+
+The `box` field of a registration or ticket holds its encrypted payload. Erasing a person destroys their keys,
+and their data then reads as None.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,8 @@ _log = get_logger("registration")
 
 
 async def decrypt_registrations(vault: Vault, registrations: Sequence[Registration]) -> list[PersonalData]:
-    """The personal data of registrations, in their order, with one read of the key store."""
-    key_ids = [box.key_id for registration in registrations for box in _payloads(registration)]
+    """Return the personal data of registrations, in their order, with one read of the key store."""
+    key_ids = [payload.key_id for registration in registrations for payload in _payloads(registration)]
     keys = await vault.keys(key_ids) if key_ids else {}
     return [
         PersonalData(
@@ -34,20 +37,21 @@ async def decrypt_registrations(vault: Vault, registrations: Sequence[Registrati
 async def decrypt_payloads(
     vault: Vault, event: str, boxes: Sequence[EncryptedPayload | None]
 ) -> list[Person | None]:
-    """The decrypted content of an event's payloads, in their order; None without a payload or its key."""
-    key_ids = [box.key_id for box in boxes if box is not None]
+    """Return the decrypted content of an event's payloads, in their order; None without a payload or its
+    key."""
+    key_ids = [payload.key_id for payload in boxes if payload is not None]
     keys = await vault.keys(key_ids) if key_ids else {}
-    return [None if box is None else _decrypt(box, event, keys) for box in boxes]
+    return [None if payload is None else _decrypt(payload, event, keys) for payload in boxes]
 
 
 def _payloads(registration: Registration) -> list[EncryptedPayload]:
     return [registration.box, *(ticket.box for ticket in registration.seats if ticket.box is not None)]
 
 
-def _decrypt(box: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:
+def _decrypt(payload: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:
     try:
-        return decrypt_payload(box, event, keys.get(box.key_id))
+        return decrypt_payload(payload, event, keys.get(payload.key_id))
     except DecryptionError as error:
         # The caller sees an erased person; the operator has to check the key store.
-        _log.error("box_broken", key=box.key_id, error=str(error))
+        _log.error("box_broken", key=payload.key_id, error=str(error))
         return None

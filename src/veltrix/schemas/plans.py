@@ -1,4 +1,8 @@
-"""The prediction of an on-sale, as the API shows it to organizers."""
+"""The API bodies of a capacity prediction for an on-sale (the rush when ticket sales open).
+
+They mirror the types in `planning/results.py`, which documents the fields. A measurement is the calibration
+run on which predictions are based.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from veltrix.web.problems import FieldFault
 
 
 def check_plausible(spec: EventSpec, now_ms: int, current: EventSpec | None = None) -> list[FieldFault]:
-    """The likely mistakes of a specification, except those that `current` already had.
+    """Return the likely mistakes of a specification, except those that `current` already had.
 
     Only requests are checked: the decider once accepted such events, so a replay must accept them too.
     """

@@ -58,14 +58,17 @@ _PROBE_YEAR: Final = 9200  # begins the last cycle but one before dateutil stops
 
 
 class Pattern(NamedTuple):
-    """The days that a rule selects, however it is written. `weekdays` are pairs of a position in the month
-    (0 for all) and a weekday (0 for Monday). `positions` select among the days of a month that the other
-    fields give. Negative numbers count from the end."""
+    """The normalized form of the days that a rule selects.
+
+    Negative numbers count from the end of the month.
+    """
 
     frequency: str
     weekdays: frozenset[tuple[int, int]]
+    """Pairs of a position in the month (0 for every week) and a weekday (0 for Monday)."""
     month_days: frozenset[int]
     positions: frozenset[int]
+    """The BYSETPOS values, which select among the days that the other fields match."""
     months: frozenset[int]
 
 
@@ -96,7 +99,7 @@ class Recurrence(NamedTuple):
 
 
 def split_rule(text: str) -> dict[str, str]:
-    """The parts of an RRULE by name, not validated."""
+    """Return the parts of an RRULE by name, not validated."""
     return {name: value for name, _, value in (part.partition("=") for part in text.split(";") if part)}
 
 
@@ -166,14 +169,14 @@ def is_known_to_old_releases(rule: str) -> bool:
 
 @lru_cache(maxsize=256)
 def _ever_applies(endless_rule: str, starts: datetime) -> bool:
-    """Whether a rule selects any day: the 31st is never a first Monday. dateutil would search until the year
-    9999, so the search begins in a late year with the same calendar."""
+    """Return whether a rule selects any day: the 31st is never a first Monday. dateutil would search until
+    the year 9999, so the search begins in a late year with the same calendar."""
     late = starts.replace(year=_PROBE_YEAR + starts.year % _CALENDAR_CYCLE_YEARS)
     return next(iter(rrulestr(endless_rule, dtstart=late)), None) is not None
 
 
 def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
-    """The pattern of a valid rule. What the rule leaves open is as in the first occurrence."""
+    """Return the pattern of a valid rule. What the rule leaves open is as in the first occurrence."""
     month_days, positions, months = (
         frozenset(int(number) for number in parts.get(name, "").split(",") if number)
         for name in ("BYMONTHDAY", "BYSETPOS", "BYMONTH")
@@ -201,29 +204,29 @@ def local_until(text: str, zone: str) -> datetime:
     return until if until.tzinfo is None else until.astimezone(ZoneInfo(zone)).replace(tzinfo=None)
 
 
-def validate_recurrence(calendar: Recurrence, zone: str) -> Iterator[FieldFault]:
-    """The validation errors of a recurrence, located by the API's field names."""
-    starts = parse_local_time(calendar.starts)
+def validate_recurrence(recurrence: Recurrence, zone: str) -> Iterator[FieldFault]:
+    """Yield the validation errors of a recurrence, located by the API's field names."""
+    starts = parse_local_time(recurrence.starts)
     if starts is None:
-        yield FieldFault("/starts_at", "no_local_time", {"given": calendar.starts})
+        yield FieldFault("/starts_at", "no_local_time", {"given": recurrence.starts})
         return
     if starts.year > limits.SERIES_YEAR_MAX:
         yield _too_late("/starts_at")
         return
-    for index, text in enumerate(calendar.further):
+    for index, text in enumerate(recurrence.further):
         if (further := parse_local_time(text)) is not None and further.year > limits.SERIES_YEAR_MAX:
             yield _too_late(f"/dates/{index}")
-    rule = parse_rule(calendar.rule, starts, zone) if calendar.rule else None
-    if calendar.rule and rule is None:
+    rule = parse_rule(recurrence.rule, starts, zone) if recurrence.rule else None
+    if recurrence.rule and rule is None:
         yield FieldFault("/rule", "no_rule")
-    for name, times in (("dates", calendar.further), ("without", calendar.without)):
+    for name, times in (("dates", recurrence.further), ("without", recurrence.without)):
         if len(times) > limits.SERIES_DATES_MAX:
             yield FieldFault(f"/{name}", "many_dates", {"most": limits.SERIES_DATES_MAX})
         for index, text in enumerate(times):
             if parse_local_time(text) is None and (name == "dates" or parse_day(text) is None):
                 yield FieldFault(f"/{name}/{index}", "no_local_time", {"given": text})
     if rule is not None and rule.ends:
-        yield from _validate_length(rule, len(calendar.further))
+        yield from _validate_length(rule, len(recurrence.further))
 
 
 def _validate_length(rule: ParsedRule, further_count: int) -> Iterator[FieldFault]:
@@ -240,38 +243,38 @@ def _too_late(field: str) -> FieldFault:
     return FieldFault(field, "far_date", {"year": str(limits.SERIES_YEAR_MAX)})
 
 
-def expand_recurrence(calendar: Recurrence, zone: str, after: datetime, ahead_days: int) -> list[datetime]:
-    """The start times later than `after`, in order. An endless rule is expanded for `ahead_days`."""
-    starts = parse_local_time(calendar.starts)
+def expand_recurrence(recurrence: Recurrence, zone: str, after: datetime, ahead_days: int) -> list[datetime]:
+    """Return the start times later than `after`, in order. An endless rule is expanded for `ahead_days`."""
+    starts = parse_local_time(recurrence.starts)
     assert starts is not None, "the recurrence was validated"
-    rule = parse_rule(calendar.rule, starts, zone) if calendar.rule else None
-    times = {starts, *(start for text in calendar.further if (start := parse_local_time(text)) is not None)}
+    rule = parse_rule(recurrence.rule, starts, zone) if recurrence.rule else None
+    times = {starts, *(start for text in recurrence.further if (start := parse_local_time(text)) is not None)}
     if rule is not None:
         upto = None if rule.ends else after + timedelta(days=ahead_days)
         times.update(_between(rule.dates, after, upto))
-    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # once not validated
-    return sorted(start for start in times if start > after and not is_excluded(start, calendar.without))
+    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # formerly unchecked
+    return sorted(start for start in times if start > after and not is_excluded(start, recurrence.without))
 
 
-def is_finite(calendar: Recurrence, zone: str) -> bool:
-    """Whether the series has a last occurrence."""
-    starts = parse_local_time(calendar.starts)
-    rule = parse_rule(calendar.rule, starts, zone) if calendar.rule and starts else None
+def is_finite(recurrence: Recurrence, zone: str) -> bool:
+    """Return whether the series has a last occurrence."""
+    starts = parse_local_time(recurrence.starts)
+    rule = parse_rule(recurrence.rule, starts, zone) if recurrence.rule and starts else None
     return rule is None or rule.ends
 
 
-def truncate_recurrence(calendar: Recurrence, at: str, zone: str) -> Recurrence:
-    """The recurrence without this time and all later ones. A rule that ends earlier keeps its end."""
+def truncate_recurrence(recurrence: Recurrence, at: str, zone: str) -> Recurrence:
+    """Return the recurrence without this time and all later ones. A rule that ends earlier keeps its end."""
     last = datetime.fromisoformat(at) - timedelta(minutes=1)
-    rule = parse_rule(calendar.rule, datetime.fromisoformat(calendar.starts), zone)
+    rule = parse_rule(recurrence.rule, datetime.fromisoformat(recurrence.starts), zone)
     if rule is not None and rule.dates.after(last) is not None:
         parts = {name: value for name, value in rule.parts.items() if name not in ENDS}
-        calendar = calendar._replace(rule=join_rule(parts | {"UNTIL": f"{last:%Y%m%dT%H%M%S}"}))
-    return calendar._replace(further=tuple(start for start in calendar.further if start < at))
+        recurrence = recurrence._replace(rule=join_rule(parts | {"UNTIL": f"{last:%Y%m%dT%H%M%S}"}))
+    return recurrence._replace(further=tuple(start for start in recurrence.further if start < at))
 
 
 def is_excluded(at: datetime, without: Iterable[str]) -> bool:
-    """Whether this time, or its whole day, is an exception."""
+    """Return whether this time, or its whole day, is an exception."""
     return f"{at:%Y-%m-%d}" in without or f"{at:{LOCAL_TIME_FORMAT}}" in without
 
 

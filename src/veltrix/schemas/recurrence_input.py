@@ -1,6 +1,7 @@
-"""Reads a recurrence as people and calendar programs write it, and converts it to the stored form.
+"""Parses the recurrence of an event series as people and calendar programs write it, into the stored form.
 
-What cannot be read is kept unchanged, so that validation reports it.
+An exception is an excluded date (EXDATE). An ambiguous value has several "readings", which are matched
+against the series' occurrences. Unparsable input is kept unchanged, so that validation reports it.
 """
 
 from __future__ import annotations
@@ -52,8 +53,8 @@ _NO_MOVES: Final = Moves()
 def read_recurrence(
     written: Recurrence, zone: str, moves: Moves = _NO_MOVES, stored_exceptions: Collection[str] = ()
 ) -> Recurrence:
-    """The recurrence that a request means. Its rule may have the lines DTSTART, RDATE and EXDATE. A new
-    exception is stored by the planned time of the occurrence that it names."""
+    """Return the recurrence that a request means. Its rule may have the lines DTSTART, RDATE and EXDATE. A
+    new exception is stored by the planned time of the occurrence that it names."""
     rules, lines = list[str](), {"RDATE": [*written.further], "EXDATE": [*written.without]}
     for line in _PROPERTY_START.split(written.rule):
         name = match[1].upper() if (match := _PROPERTY.fullmatch(line.strip())) else ""
@@ -63,22 +64,22 @@ def read_recurrence(
             rules.append("".join(line.split()).upper().removeprefix("RRULE:"))
     rule = _recount(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
     further = (readings[0] for line in lines["RDATE"] for readings in _readings(line, zone))
-    calendar = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))
+    recurrence = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))
     exceptions = [readings for line in lines["EXDATE"] for readings in _readings(line, zone)]
     latest = max((readings[0] for readings in exceptions if readings[0] not in stored_exceptions), default="")
-    names = _occurrence_names(calendar, zone, moves, latest) if latest else {}
+    names = _occurrence_names(recurrence, zone, moves, latest) if latest else {}
     without = list[str]()
     for readings in exceptions:
         named = next((names[reading] for reading in readings if reading in names), None)
         if named is None and parse_local_time(readings[0]):
             named = names.get(_any_time(readings[0]))
         without += readings[:1] if named is None or readings[0] in stored_exceptions else named
-    return calendar._replace(without=tuple(dict.fromkeys(without)))
+    return recurrence._replace(without=tuple(dict.fromkeys(without)))
 
 
-def written_rule(calendar: Recurrence, zone: str) -> str:
-    """The rule of a stored recurrence as RFC 5545 counts: the inverse of `read_recurrence`."""
-    return _recount(calendar.rule, calendar.starts, zone, 1)
+def written_rule(recurrence: Recurrence, zone: str) -> str:
+    """Return the stored rule with its COUNT as RFC 5545 defines it, reversing `read_recurrence`."""
+    return _recount(recurrence.rule, recurrence.starts, zone, 1)
 
 
 def _recount(text: str, starts: str, zone: str, change: int) -> str:
@@ -141,7 +142,7 @@ def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
 
 @cache
 def _zones() -> Mapping[str, str]:
-    """The time zones by their names in lower case, also by those that Outlook writes."""
+    """Return the time zones by their names in lower case, also by those that Outlook writes."""
     from babel.core import get_global  # loading it would delay every start
 
     known = available_timezones()
@@ -149,14 +150,18 @@ def _zones() -> Mapping[str, str]:
     return {name.lower(): zone for name, zone in names.items() if zone in known}
 
 
-def _occurrence_names(calendar: Recurrence, zone: str, moves: Moves, latest: str) -> dict[str, Sequence[str]]:
-    """Map the times and days that name occurrences, up to about `latest`, to the exceptions for them. If a
-    name is both a planned and an actual start, it means the planned one."""
-    if any(validate_recurrence(calendar._replace(without=(latest,)), zone)):
+def _occurrence_names(
+    recurrence: Recurrence, zone: str, moves: Moves, latest: str
+) -> dict[str, Sequence[str]]:
+    """Map each time or day that can identify an occurrence, up to about `latest`, to the exceptions to store.
+
+    If a value is both a planned start and the actual start of a moved occurrence, the planned start wins.
+    """
+    if any(validate_recurrence(recurrence._replace(without=(latest,)), zone)):
         return {}
     last = datetime.fromisoformat(latest)
-    planned = {calendar.starts, *calendar.further, *moves.starts}
-    if rule := parse_rule(calendar.rule, datetime.fromisoformat(calendar.starts), zone):
+    planned = {recurrence.starts, *recurrence.further, *moves.starts}
+    if rule := parse_rule(recurrence.rule, datetime.fromisoformat(recurrence.starts), zone):
         margin = abs(moves.offset) + timedelta(days=2)
         dates = takewhile(
             lambda start: start.year <= limits.SERIES_YEAR_MAX and start - last <= margin, rule.dates

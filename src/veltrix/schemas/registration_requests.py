@@ -1,11 +1,13 @@
-"""The request bodies of registrations, and their validation. The `check_` functions return or yield faults
-(errors in single fields) and do not raise.
+"""The request bodies of registrations, and their validation.
 
-Only malformed or oversized bodies are rejected here, and answers that do not fit the form version they name.
-All business rules are the decider's.
+In the API, a `seat` is a ticket, a `category` a ticket type and a `spot` a reserved seat.
 
-Fields that are `UNSET` by default were added after the first release. Without them a request has the same
-fingerprint as before, so that it can be retried across an upgrade.
+The `check_` functions return or yield faults (errors in single fields) and do not raise. They reject only
+malformed or oversized bodies, and answers that do not fit the form. The processing service applies the
+business rules later.
+
+Fields that default to `UNSET` were added after the first release. Omitting them keeps a request's idempotency
+fingerprint unchanged, so that it can be retried across an upgrade.
 """
 
 from __future__ import annotations
@@ -111,7 +113,7 @@ class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
     joins_group: bool | UnsetType = UNSET
 
     def all_addons(self) -> list[tuple[str, str | None]]:
-        """The category and the slot of each add-on."""
+        """Return the category and the slot of each add-on."""
         timed = ((addon.category, addon.slot) for addon in self.timed_addons or ())
         return [*((key, None) for key in self.addons or ()), *timed]
 
@@ -165,7 +167,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FieldFault]]:
-    """The contact's canonical e-mail address, and all faults that can be found without the event.
+    """Return the contact's canonical e-mail address, and all faults that can be found without the event.
 
     `private`: as for `accepted_email`.
     """
@@ -213,7 +215,7 @@ def email_fault(pointer: str, invalid: InvalidAddress) -> FieldFault:
 
 
 def email_spellings(field: str, text: str) -> tuple[str, ...]:
-    """Every form under which this address may be stored: see `stored_email_forms`.
+    """Return every form under which this address may be stored: see `stored_email_forms`.
 
     Raises `Problem` for an invalid address.
     """
@@ -396,7 +398,7 @@ def _check_scope(
 
 
 def _answer_fault(question: Question, answer: Answer) -> str:
-    """The fault code of an answer that is not blank; empty if it is valid."""
+    """Return the fault code of an answer that is not blank; empty if it is valid."""
     kind = question.kind
     if kind in YES_OR_NO:
         if not isinstance(answer, bool):
@@ -440,7 +442,7 @@ def _text_answer_fault(kind: QuestionKind, answer: str) -> str:
 
 
 def person_of(body: RegisterBody, locale: str) -> Person:
-    """The personal data of a registration, ready to be encrypted."""
+    """Return the personal data of a registration, ready to be encrypted."""
     contact, tickets = body.contact, body.seats
     person = Person(
         contact.name.strip(), cleaned_email(contact.email), tag_of(contact.locale or "") or locale
@@ -458,7 +460,7 @@ def person_of(body: RegisterBody, locale: str) -> Person:
 
 
 def attendee_of(attendee: AttendeeIn | None) -> Attendee | None:
-    """An attendee, ready to be encrypted."""
+    """Return an attendee, ready to be encrypted."""
     if attendee is None:
         return None
     return Attendee(attendee.name.strip(), cleaned_email(attendee.email) if attendee.email else None)
@@ -470,7 +472,7 @@ def consents_of(consents: Iterable[ConsentIn]) -> list[Consent]:
 
 
 def parse_instant(text: str) -> int | None:
-    """An RFC 3339 time with an offset as ms since the epoch; None when it is invalid."""
+    """Return an RFC 3339 time with an offset as ms since the epoch; None when it is invalid."""
     if not re.fullmatch(
         r"\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:[Zz]|[+-]\d\d:\d\d)", text, re.ASCII
     ):
@@ -485,7 +487,7 @@ def parse_instant(text: str) -> int | None:
 
 
 def escape_pointer(key: str) -> str:
-    """A key escaped for a JSON pointer (RFC 6901)."""
+    """Return a key escaped for a JSON pointer (RFC 6901)."""
     return key.replace("~", "~0").replace("/", "~1")
 
 

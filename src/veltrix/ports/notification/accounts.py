@@ -132,6 +132,6 @@ class MailServers(Protocol):
     async def read_reports(
         self, account: MailAccount, after: InboxPosition | None
     ) -> InboxPage | AccountFault:
-        """The next delivery reports and complaints in the inbox at `account.imap`, each cut to
+        """Return the next delivery reports and complaints in the inbox at `account.imap`, each cut to
         `limits.REPORT_MAX_BYTES`. Without `after`, it only opens the inbox. Nothing there changes."""
         ...

@@ -25,43 +25,50 @@ DIRECT_RECIPIENT: Final = "test"
 
 
 def ping_id(seq: int, endpoint: str) -> str:
-    """The id of the notice that the ping or webhook action `seq` sends to an endpoint."""
+    """Return the id of the notice that the ping or webhook action `seq` sends to an endpoint."""
     return notice_id(ACTION_PARTITION, seq, endpoint, WEBHOOK)
 
 
 def direct_mail_id(seq: int, channel: str) -> str:
-    """The id of the notice that sends the mail of the `test_mail` action `seq`."""
+    """Return the id of the notice that sends the mail of the `test_mail` action `seq`."""
     return notice_id(ACTION_PARTITION, seq, DIRECT_RECIPIENT, channel)
 
 
 class AdminActionKind(StrEnum):
-    """What an operator asks notification to do.
-
-    `replay` opens finished notices again (each keeps its id). `release` sends what is held, `drop` suppresses
-    it. `ping` posts a test to an endpoint. `enable` resets a target that is disabled or whose breaker is
-    open. `unbounce` forgets that addresses bounced. `test_mail` sends the mail in `payload`; `addresses` has
-    the hash of its recipient, if it is of a later release than 0.1, and `wanted.registration` the thread of
-    the order that it is about. `tickets` sends the people in `addresses` all their tickets of the event in
-    `wanted`. `webhook` posts the `RecordChange` in `payload` to an endpoint.
-
-    `drop` with a `target` also gives up one accepted mail, which has bounced; `target` is its new detail.
-    `replay` with a `target` retries such a mail later.
-
-    `message` without a `target` begins a message to people of an event; `payload` is its sealed
-    `MessageContent`. With the number of that action as `target`, it sends the message to the people in
-    `addresses`, each by the registration at the same place in `wanted.ids`.
-    """
+    """The kind of an admin action, which determines how the fields of `AdminAction` are used."""
 
     REPLAY = "replay"
+    """Reopen finished notices under the same ids. With a `target`, retry a bounced mail later."""
     RELEASE = "release"
+    """Send held notices."""
     DROP = "drop"
+    """Suppress held notices.
+
+    With a `target`, also give up on one accepted mail that has bounced, and store `target` as its detail
+    text.
+    """
     PING = "ping"
+    """Post a test webhook to an endpoint."""
     ENABLE = "enable"
+    """Reset a target that is disabled or whose circuit breaker is open."""
     UNBOUNCE = "unbounce"
+    """Clear the bounce status of `addresses`."""
     DIRECT_MAIL = "test_mail"  # the stored name, from when only test mails were sent this way
+    """Send the mail in `payload`.
+
+    `addresses` holds the recipient's hash (except in release 0.1), and `wanted.registration` identifies the
+    order's mail thread.
+    """
     TICKETS = "tickets"
+    """Send the people in `addresses` all their tickets for the event in `wanted`."""
     MESSAGE = "message"
+    """Without a `target`, start a message to attendees, with the encrypted `MessageContent` in `payload`.
+
+    With the starting action's number as `target`, send the message to `addresses`; `wanted.ids` lists their
+    registrations in the same order.
+    """
     WEBHOOK = "webhook"
+    """Post the `RecordChange` in `payload` to an endpoint."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,24 +90,24 @@ class MessageContent:
 
 @dataclass(frozen=True, slots=True)
 class AdminAction:
-    """A request of an operator to notification. `add_action` sets `seq`, gapless from 1.
-
-    `wanted` selects the notices. A replay without ids and statuses takes those that are accepted, refused,
-    dead or unknown. `target`: an endpoint's id or a channel's name; `addresses`: hashes; `by`: the API key's
-    id, or the hashed address of the attendee who asked for a mail to another one.
-    `request`: the id of the HTTP request, so that repeating it does not repeat the action.
-    """
+    """A queued task for the notification service."""
 
     kind: AdminActionKind
     organizer: str
     created_ms: int
     wanted: Wanted | None = None
+    """The filter for the affected notices. A replay without ids or statuses uses `REPLAYED`."""
     target: str = ""
+    """An endpoint id or channel name, unless `AdminActionKind` says otherwise."""
     addresses: tuple[str, ...] = ()
+    """Hashes of e-mail addresses."""
     payload: bytes = b""
     by: str = ""
+    """The API key's id, or the hashed address of the attendee who requested a mail to someone else."""
     seq: int = 0
+    """The sequence number assigned by `add_action`, gapless from 1."""
     request: str = ""
+    """The id of the HTTP request, used to deduplicate retries."""
 
 
 class AdminActions(Protocol):
@@ -119,12 +126,12 @@ class AdminActions(Protocol):
         ...
 
     async def actions(self, after_seq: int, limit: int) -> list[AdminAction]:
-        """Actions with a greater number, in order. An action never appears before those with lower
+        """Return actions with a greater number, in order. An action never appears before those with lower
         numbers."""
         ...
 
     async def direct_mails(self, organizer: str, addresses: Sequence[str]) -> list[AdminAction]:
-        """The direct mails that `forget_mails` would empty, in order."""
+        """Return the direct mails that `forget_mails` would empty, in order."""
         ...
 
     async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
@@ -142,7 +149,9 @@ class AdminActions(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """How far actions are carried out: all up to `seq`, and of the next one the notices up to `place`."""
+    """The execution cursor: actions up to `seq` are complete, and the next action has reached the notice
+    at position `place`.
+    """
 
     seq: int = 0
     place: int = 0
@@ -152,7 +161,7 @@ class ActionProgress(Protocol):
     """Read-only access to the progress of admin actions."""
 
     async def progress(self) -> Progress:
-        """How far actions are carried out."""
+        """Return how far actions are carried out."""
         ...
 
 

@@ -1,6 +1,6 @@
-"""Transports: what carries a finished message to the outside, and the result of an attempt.
+"""The interfaces for delivering rendered mails and webhooks, and the result of a delivery attempt.
 
-`notification/channels.py` lists the notification channels that use them.
+A notice is one mail or webhook to one recipient. `notification/channels.py` uses these transports.
 """
 
 from __future__ import annotations
@@ -29,28 +29,30 @@ class Sent(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """The result of one attempt. `notification/retry.py` decides what follows from it.
-
-    `detail` is for the operator and contains no personal data. `code` is the answer's HTTP status or SMTP
-    code, `excerpt` the first `limits.WEBHOOK_EXCERPT_BYTES` of a webhook's answer as text. `latency_s` is
-    given if the transport measured it. `gone`: the endpoint does not exist any more (410). `bounced`: the
-    address does not exist (5.1.x). `own_fault`: the message could not be sent although the other side works,
-    so circuit breakers ignore it. `unreached`: the relay could not be reached or accepts nothing from us, and
-    did not judge this message. `ambiguous`: the refusal may also be about the whole account, and the other
-    fields apply only if it is not (`notification/blame.py`).
-    """
+    """The result of one delivery attempt, from which `notification/retry.py` decides whether to retry."""
 
     sent: Sent
     detail: str = ""
+    """A description for the operator, without personal data."""
     retry_after_s: float | None = None
     code: int | None = None
+    """The HTTP status or SMTP code of the response."""
     excerpt: str = ""
+    """The first `limits.WEBHOOK_EXCERPT_BYTES` of a webhook's response."""
     latency_s: float | None = field(default=None, compare=False)
     gone: bool = False
+    """Whether the endpoint no longer exists (HTTP 410)."""
     bounced: bool = False
+    """Whether the address does not exist (SMTP 5.1.x)."""
     own_fault: bool = False
+    """Whether sending failed although the remote server works. Circuit breakers ignore such failures."""
     unreached: bool = False
+    """Whether the mail server was unreachable or refuses all our mail, regardless of this message."""
     ambiguous: bool = False
+    """Whether the refusal may concern the whole account.
+
+    The other fields apply only if `notification/blame.py` attributes it to this message.
+    """
 
 
 @dataclass(slots=True)
@@ -141,7 +143,7 @@ class Destinations(Protocol):
     """Validates webhook URLs."""
 
     async def judge(self, url: str) -> UrlRejection | None:
-        """Why a URL cannot be saved; None if it can.
+        """Return why a URL cannot be saved; None if it can.
 
         Host names are resolved, within `limits.WEBHOOK_LOOKUP_S`. One that does not resolve now is accepted:
         the real protection is the check of the address at every connection.

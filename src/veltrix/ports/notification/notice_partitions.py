@@ -1,7 +1,8 @@
-"""What the partition of a notice says about its origin.
+"""Encodes the origin of a notice (one mail or webhook to one recipient) in its partition number.
 
-A notice about a fact has a partition of 0 or more: the fact's, or a `change_partition`. All others have a
-negative one. Stores keep these numbers, and ids of notices are made of them, so they never change.
+A notice about a fact (a committed state change) uses the fact's log partition or a `change_partition`. All
+other notices use negative numbers. The numbers are stored and are part of notice ids, so they must never
+change.
 """
 
 from __future__ import annotations
@@ -31,7 +32,8 @@ _CHANGE_STEP: Final = 10_000
 
 
 def change_partition(fact_partition: int, position: int) -> int:
-    """The partition of a webhook about one of a fact's changes, which count from 1. 0 is the fact itself."""
+    """Return the partition of a webhook about one of a fact's changes, which count from 1. 0 is the fact
+    itself."""
     return fact_partition + position * _CHANGE_STEP
 
 
@@ -40,14 +42,14 @@ def change_position(partition: int) -> int:
 
 
 def follow_up_partition(fact_partition: int) -> int:
-    """The partition of what is sent some time after a fact. It is not the fact's, because a recipient gets
-    only one notice of each fact."""
+    """Return the partition of what is sent some time after a fact. It is not the fact's, because a recipient
+    gets only one notice of each fact."""
     return FOLLOW_UPS - fact_partition
 
 
 def fact_partition_of(partition: int) -> int | None:
-    """The partition of the fact that a notice with this partition follows from; None if it follows from an
-    admin action."""
+    """Return the partition of the fact that a notice with this partition follows from; None if it follows
+    from an admin action."""
     if partition >= 0:
         return partition % _CHANGE_STEP
     return FOLLOW_UPS - partition if partition <= FOLLOW_UPS else None

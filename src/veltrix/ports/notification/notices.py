@@ -1,9 +1,9 @@
-"""The store of notices.
+"""The interfaces to the delivery queue of notices.
 
-A notice is one mail or webhook to one recipient; a target is the endpoint or mail server that receives it.
-
-The notification service writes through `Notices`, and the API and metrics read through `Deliveries`.
-`admin_actions.py` has a third port of the same store.
+A notice is one mail or webhook to one recipient, usually about a fact (a committed state change). A target is
+the endpoint or mail server that receives it. A held notice may already have been sent, and waits for an
+operator's decision. The notification service writes through `Notices`, and the API and metrics read through
+`Deliveries`. `admin_actions.py` defines a third interface to the same store.
 """
 
 from __future__ import annotations
@@ -83,36 +83,40 @@ FAILED: Final = frozenset(
 
 @dataclass(slots=True)
 class Notice:
-    """One fact to be told to one recipient over one channel.
+    """One mail or webhook to one recipient. It holds only ids, never an address or a text.
 
-    It has ids and a key id, never an address or a text. `recipient` is the keyed hash of an e-mail address,
-    or an endpoint's id. Unique on (organizer, partition, seq, recipient, channel), so that nobody gets two.
-    `notice_partitions.py` explains `partition`. After `expires_ms` it is not sent any more. `ordered`: it
-    waits until earlier notices of its event to the same endpoint are over. `thread` joins the mails of
-    an order that has several registrations (`domain/notices.py`, `thread_of`). `own_account`: it waits in
-    the queue of its organizer's mail account.
+    Notices are unique on (organizer, partition, seq, recipient, channel), which prevents duplicates.
     """
 
     id: str
     organizer: str
     event: str
     partition: int
+    """The notice's origin, encoded as described in `notice_partitions.py`."""
     seq: int
+    """The sequence number of the fact or admin action that caused the notice."""
     kind: str
     registration: str
     recipient: str
+    """The keyed hash of an e-mail address, or an endpoint's id."""
     channel: str
     key_id: str
     created_ms: int
     trace: str = ""
     expires_ms: int | None = None
+    """The time after which the notice is no longer sent."""
     ordered: bool = False
+    """Whether the notice waits for the event's earlier notices to the same endpoint."""
     thread: str = ""
+    """The key that groups the mails of an order with several registrations (`thread_of` in
+    `domain/notices.py`).
+    """
     own_account: bool = False
+    """Whether the notice is queued for the organizer's own mail account."""
 
     @classmethod
     def from_row(cls, fields: Sequence[Any]) -> Notice:
-        """The notice of a row that has `stored_channel` for its channel."""
+        """Build a notice from a database row, whose channel column holds `stored_channel`."""
         notice = cls(*fields)
         notice.ordered = bool(notice.ordered)
         if ":" in notice.channel:
@@ -175,7 +179,7 @@ class Notice:
 
 
 def account_target(organizer: str) -> str:
-    """The name of an organizer's mail account as a target."""
+    """Return the name of an organizer's mail account as a target."""
     return f"{EMAIL}:{organizer}"
 
 
@@ -201,7 +205,7 @@ class ConcurrencyLimits:
     named: Mapping[str, ConcurrencyLimit] = field(default_factory=dict)
 
     def of(self, target: str) -> ConcurrencyLimit:
-        """The limit of a target."""
+        """Return the limit of a target."""
         return self.named.get(target, self.others)
 
 
@@ -217,24 +221,24 @@ class Claimed:
 
 @dataclass(slots=True)
 class Result:
-    """How a claim ended. `next_ms` says when to try again; without it the notice is over, or held if unknown.
-
-    `outcome` is a `channel.Sent`. It is recorded as an attempt with `started_ms` (None: `at_ms`), `code` and
-    `excerpt`. An empty `outcome` means that nothing was tried and no attempt is spent. `bounced` is the hash
-    of an address that does not exist.
-    """
+    """The result of processing a claimed notice."""
 
     notice: str
     fence: int
+    """The claim's fencing token. A result with an outdated token is ignored."""
     status: NoticeStatus
     detail: str
     at_ms: int
     next_ms: int | None = None
+    """When to retry. With None, the notice is finished, or held if its status is unknown."""
     outcome: str = ""
+    """A `channel.Sent` value to record as an attempt. Empty if nothing was tried, which uses no attempt."""
     started_ms: int | None = None
+    """When the attempt started. Defaults to `at_ms`."""
     code: int | None = None
     excerpt: str = ""
     bounced: str = ""
+    """The hash of the recipient's address, if the address does not exist."""
 
 
 @dataclass(slots=True)
@@ -264,11 +268,11 @@ class Notices(Protocol):
     """The inbox and the notices. Times are ms since the epoch."""
 
     async def now_ms(self) -> int:
-        """The time by the store's clock, which all processes share."""
+        """Return the time by the store's clock, which all processes share."""
         ...
 
     async def position(self, partition: int) -> int:
-        """The sequence number of the last fact that was planned; 0 at the start."""
+        """Return the sequence number of the last fact that was planned; 0 at the start."""
         ...
 
     async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
@@ -284,18 +288,19 @@ class Notices(Protocol):
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[Claimed]:
-        """Take due notices, oldest first, and write ATTEMPTING with a new fence before returning.
+        """Lease due notices, oldest first, and mark them ATTEMPTING with a new fencing token.
 
-        `now_ms` is the store's time; leases are judged by it. Each target gets at most its limit in `allowed`
-        (None: no limits), nothing while it is disabled or blocked, and a single probe once its breaker was
-        open long enough. A notice that is not taken spends no attempt. One whose lease ran out is recorded as
-        unknown and claimed again, or held; one that waits past its `expires_ms` becomes expired.
-        `notification/retry.py` has the rules for all other outcomes.
+        `now_ms` is the store's time, against which leases are checked. Each target gets at most its limit in
+        `allowed` (None means no limits). A disabled or blocked target gets nothing, and a single probe is
+        allowed once its circuit breaker has been open long enough. A skipped notice uses no attempt. A notice
+        whose lease expired is recorded as unknown, and then claimed again or held. A notice past its
+        `expires_ms` becomes expired. `notification/retry.py` handles all other outcomes.
 
-        A notice to a person waits for earlier ones (by `created_ms`, then as recorded) of its thread, or of
-        its registration and recipient: while one is in flight, or due within `limits.MAIL_ORDER_WAIT_MS` and
-        claimed less than `limits.MAIL_ORDER_CLAIMS_MAX` times. It is then due no sooner than they are. One
-        that is `OVER_BUDGET` is waited for without these limits, but `ANNOUNCEMENTS` only by each other.
+        Mails of the same thread, or of the same registration and recipient, are ordered by `created_ms` and
+        then by insertion. A mail waits for an earlier mail that is in flight, or that is due within
+        `limits.MAIL_ORDER_WAIT_MS` and was claimed fewer than `limits.MAIL_ORDER_CLAIMS_MAX` times. The
+        waiting mail is then due no sooner than the earlier mail. An `OVER_BUDGET` mail blocks later mails
+        regardless of these limits, but `ANNOUNCEMENTS` block only each other.
         """
         ...
 
@@ -345,7 +350,7 @@ class Notices(Protocol):
         ...
 
     async def counts(self) -> dict[NoticeStatus, int]:
-        """How many notices have each status."""
+        """Return how many notices have each status."""
         ...
 
     async def close(self) -> None:
@@ -355,12 +360,7 @@ class Notices(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """A filter of notices: all given conditions must hold. Times are those of the notice's fact, in ms.
-
-    `target`: an endpoint's id, or the name of a channel to people. `held`: only those that wait for an
-    operator. `outcome`: those with an attempt that ended like this, whatever their status; admin actions do
-    not support it.
-    """
+    """A filter for notices. All given conditions must hold. Times refer to the notice's fact."""
 
     organizer: str | None = None
     ids: tuple[str, ...] = ()
@@ -369,30 +369,32 @@ class Wanted:
     statuses: frozenset[NoticeStatus] = frozenset()
     channel: str | None = None
     target: str | None = None
+    """An endpoint's id, or the name of a channel such as `email`."""
     kind: str | None = None
     since_ms: int | None = None
     until_ms: int | None = None
     held: bool = False
+    """Whether to select only notices that wait for an operator."""
     outcome: Sent | None = None
+    """An outcome that some attempt must have had, whatever the notice's status. Not for admin actions."""
 
 
 @dataclass(slots=True)
 class Delivery:
-    """A notice and its state. `place` is its position in the store; `due_ms` None: over, held, or behind
-    another.
-
-    `attempts` counts all that were ever made. `planned_ms`: when it was recorded, by the store's clock; None
-    if an older version recorded it.
-    """
+    """A notice with its delivery state."""
 
     place: int
+    """The notice's position in the store, used as a paging cursor."""
     notice: Notice
     status: NoticeStatus
     attempts: int
+    """The number of attempts ever made."""
     detail: str
     due_ms: int | None
+    """The time of the next attempt. None if the notice is finished, held or waiting for another notice."""
     tried_ms: int | None
     planned_ms: int | None = None
+    """When the notice was recorded, by the store's clock. None if an older release recorded it."""
 
     @property
     def held(self) -> bool:
@@ -472,36 +474,39 @@ class Deliveries(BudgetReads, Protocol):
     """Read-only queries on notices. Pages are ordered and bounded by `limit`."""
 
     async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
-        """Matching notices, newest first, with a `place` less than `before` (None: from the newest)."""
+        """Return matching notices, newest first, with a `place` less than `before` (None: from the
+        newest)."""
         ...
 
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:
-        """How many of the organizer's pending notices to this target have each detail."""
+        """Return how many of the organizer's pending notices to this target have each detail."""
         ...
 
     async def attempts(self, notice: str) -> list[AttemptRow]:
-        """The attempts at a notice, oldest first: the last `limits.ATTEMPTS_KEPT_MAX`."""
+        """Return the attempts at a notice, oldest first: the last `limits.ATTEMPTS_KEPT_MAX`."""
         ...
 
     async def targets(self, names: Sequence[str] | None = None) -> list[Target]:
-        """The state of these targets, or of all that ever failed, by name. A missing one is closed and never
-        failed."""
+        """Return the state of the named targets, or of all targets that ever failed, ordered by name.
+
+        A target that is not returned has never failed, and its circuit breaker is closed.
+        """
         ...
 
     async def bounced(self, asked: Sequence[tuple[str, str]]) -> set[tuple[str, str]]:
-        """Which of these (organizer, address) bounced."""
+        """Return which of these (organizer, address) bounced."""
         ...
 
     async def bounces(self, organizer: str, after: str, limit: int) -> list[Bounce]:
-        """An organizer's bounced addresses greater than `after` ("" from the start), by address."""
+        """Return an organizer's bounced addresses greater than `after` ("" from the start), by address."""
         ...
 
     async def backlog(self) -> list[Backlog]:
-        """The backlog by target. Targets without waiting notices may be missing."""
+        """Return the backlog by target. Targets without waiting notices may be missing."""
         ...
 
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
-        """How many notices of a fact or a message have each status; those without any are missing."""
+        """Return how many notices of a fact or a message have each status; those without any are missing."""
         ...
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
@@ -513,10 +518,10 @@ class Deliveries(BudgetReads, Protocol):
         ...
 
     async def unsent_count(self, partition: int, seq: int) -> int:
-        """How many of the accepted mails of a fact or a message were only written to files."""
+        """Return how many of the accepted mails of a fact or a message were only written to files."""
         ...
 
     async def unknown_attempts(self) -> int:
-        """How many recorded attempts ended unknown, including those of processes that died. There are at most
-        as many duplicates."""
+        """Return how many recorded attempts ended unknown, including those of processes that died. There are
+        at most as many duplicates."""
         ...

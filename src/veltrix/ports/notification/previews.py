@@ -1,4 +1,4 @@
-"""Validates and previews organizers' custom mail texts.
+"""The interface for validating and previewing organizers' custom texts for notices (outgoing mails).
 
 Texts are edited in the registration service and rendered by the notification service; this port connects the
 two. It does no I/O, and its cost is bounded.
@@ -69,7 +69,7 @@ class CalendarEntry:
 
 @dataclass(frozen=True, slots=True)
 class Letter:
-    """A finished text in both parts of a mail, with calendar entries for the recipient of that `name`."""
+    """The rendered plain text and HTML of a mail, with calendar entries. `name` is the recipient's name."""
 
     subject: str
     text: str
@@ -114,20 +114,25 @@ class Previews(Protocol):
         ...
 
     def faults(self, draft: Draft) -> list[Fault]:
-        """Why a draft cannot be saved, by field of `Draft`; empty if it can."""
+        """Return a draft's validation errors, each naming a field of `Draft`."""
         ...
 
     def warnings(self, draft: Draft) -> list[str]:
-        """What is allowed but probably a mistake, in a draft without faults."""
+        """Return warnings about likely mistakes in a valid draft."""
         ...
 
     def preview(self, draft: Draft, event: Event | None, branding: Branding = NO_BRANDING) -> MailPreview:
-        """A mail with this draft, or with Veltrix's text if the draft's text is empty. `event` None: a sample
-        event."""
+        """Render a preview of the draft.
+
+        An empty text selects the built-in text, and `event=None` a sample event.
+        """
         ...
 
     def message_faults(self, draft: Draft) -> list[Fault]:
-        """Why a message (`NoticeKind.MESSAGE`) cannot have this text. `preview` and `mail` take it too."""
+        """Return the validation errors of an organizer's message (`NoticeKind.MESSAGE`).
+
+        `preview` and `mail` accept such drafts too.
+        """
         ...
 
     def message(
@@ -138,15 +143,19 @@ class Previews(Protocol):
         reader: Reader,
         branding: Branding = NO_BRANDING,
     ) -> MailPreview:
-        """A message as the contact of a registration gets it, except that its links and codes open nothing.
-        `drafts` has its texts, without faults."""
+        """Render an organizer's message from valid `drafts` for a registration's contact, with dummy links
+        and codes.
+        """
         ...
 
     def on_page(
         self, draft: Draft, event: Event, registration: Registration, seat: int | None, name: str, link: str
     ) -> tuple[str, str] | None:
-        """The subject and safe HTML of a pinned message, for the contact or the holder of one `seat`. None if
-        the text fails for this event."""
+        """Return the subject and safe HTML of a pinned message, or None if it cannot be rendered for this
+        event.
+
+        The reader is the holder of ticket number `seat`, or the contact if `seat` is None.
+        """
         ...
 
     def mail(
@@ -173,5 +182,5 @@ class Previews(Protocol):
         ...
 
     def letter(self, letter: Letter, recipient: str, identity: str, created_ms: int) -> bytes:
-        """A complete mail. Raises `ValueError` for an invalid e-mail address."""
+        """Return a complete mail. Raises `ValueError` for an invalid e-mail address."""
         ...

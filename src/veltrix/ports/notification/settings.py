@@ -65,40 +65,40 @@ another spelling may be another mailbox.
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A webhook endpoint of an organizer. `kinds` are the kinds of facts it gets; empty for all.
-
-    `ordered`: a fact is posted only when the previous one of the same event is over. `rate_per_s` 0: the
-    deployment's default. `enabled` is the organizer's choice; whether notification disabled the endpoint
-    (410) is in `deliveries.Target`.
-    """
+    """An organizer's webhook endpoint."""
 
     id: str
     organizer: str
     url: str
     kinds: frozenset[str] = frozenset()
+    """The kinds of facts (state changes) to post. Empty means all kinds."""
     ordered: bool = False
+    """Whether each webhook waits until the event's previous webhook is finished."""
     on_unknown: OnUnknown = OnUnknown.RETRY
     description: str = ""
     enabled: bool = True
+    """The organizer's setting. Automatic disabling after HTTP 410 is recorded in `Target` instead."""
     created_ms: int = 0
     changed_ms: int = 0
     rate_per_s: float = 0.0
+    """The rate limit, or 0 for the deployment's default."""
     format: WebhookFormat = WebhookFormat.CLOUDEVENTS
 
 
 @dataclass(frozen=True, slots=True)
 class SigningSecret:
-    """A key that signs the posts to an endpoint until `ends_ms` (None: without end).
-
-    `sealed` is the secret's text (`whsec_…`, `whsk_…`), encrypted by `sealing.seal_secret` with the
-    endpoint's and this id. `scheme` is `v1a` for `v2a` too, and the text shows the difference: during an
-    upgrade processes of the last release read this, and know only two schemes.
-    """
+    """A key that signs an endpoint's webhooks until `ends_ms`, or indefinitely if that is None."""
 
     id: str
     endpoint: str
     scheme: Scheme
+    """The signature scheme.
+
+    `v2a` is stored as `v1a` and recognized by the secret's text, because the previous release reads this
+    field during an upgrade and does not know `v2a`.
+    """
     sealed: bytes
+    """The secret's text (`whsec_…`, `whsk_…`), encrypted and bound to the endpoint's id and `id`."""
     created_ms: int
     ends_ms: int | None = None
 
@@ -146,11 +146,11 @@ class Endpoints(Protocol):
         ...
 
     async def endpoint(self, endpoint: str) -> Endpoint | None:
-        """The endpoint with that id."""
+        """Return the endpoint with that id."""
         ...
 
     async def endpoints(self, organizer: str | None = None) -> list[Endpoint]:
-        """An organizer's endpoints, or all, by id."""
+        """Return an organizer's endpoints, or all, by id."""
         ...
 
     async def remove_endpoint(self, endpoint: str) -> bool:
@@ -164,7 +164,7 @@ class Endpoints(Protocol):
         ...
 
     async def secrets(self, endpoints: Sequence[str]) -> list[SigningSecret]:
-        """The secrets of these endpoints, newest first; those that have ended may be missing."""
+        """Return the secrets of these endpoints, newest first; those that have ended may be missing."""
         ...
 
     async def end_secret(self, secret: str, ends_ms: int) -> bool:
@@ -184,7 +184,7 @@ class Suppressions(Protocol):
         ...
 
     async def suppressed(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], frozenset[str]]:
-        """The suppressed categories of each (organizer, address); those without any are missing."""
+        """Return the suppressed categories of each (organizer, address); those without any are missing."""
         ...
 
     async def suppressions(
@@ -208,7 +208,7 @@ class Templates(Protocol):
         ...
 
     async def templates(self, organizer: str | None = None) -> list[NoticeTemplate]:
-        """The latest versions of an organizer's texts, or of all, by (organizer, kind, locale)."""
+        """Return the latest versions of an organizer's texts, or of all, by (organizer, kind, locale)."""
         ...
 
     async def drop_template(self, organizer: str, kind: str, locale: str) -> bool:
@@ -220,12 +220,14 @@ class NotificationSettingsStore(Endpoints, Suppressions, Templates, AdminActions
     """The combined interface of all notification settings."""
 
     async def revision(self) -> int:
-        """A number that rises with every change of endpoints, secrets and templates. While it stays the same,
-        nothing needs to be read again. It includes every acknowledged change."""
+        """Return a number that rises with every change of endpoints, secrets and templates. While it stays
+        the same, nothing needs to be read again. It includes every acknowledged change."""
         ...
 
     async def counts(self) -> Mapping[str, int]:
-        """How many there are of each: `endpoints`, `secrets`, `suppressions`, `templates`, `orders`."""
+        """Return the row counts of `endpoints`, `secrets`, `suppressions`, `templates` and `orders` (admin
+        actions).
+        """
         ...
 
     async def close(self) -> None:

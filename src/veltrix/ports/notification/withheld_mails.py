@@ -10,9 +10,12 @@ from typing import Protocol
 
 class WithheldMails(Protocol):
     async def recipients(self, organizer: str, commands: Sequence[str]) -> dict[str, list[str]]:
-        """The keyed hashes of those who get no receipt, for each of these commands that has any."""
+        """Map command ids to the hashed recipients whose mail is withheld.
+
+        Commands without any are omitted.
+        """
         ...
 
     async def is_combined(self, organizer: str, email: str, mailbox: str, now_ms: int) -> bool:
-        """Whether the address still belongs to this hashed mailbox, and its limit is not lifted."""
+        """Return whether the address still belongs to this hashed mailbox, and its limit is not lifted."""
         ...

@@ -1,7 +1,7 @@
 """Streams an event's free seats as server-sent events: GET /v1/events/{event}/seats/stream.
 
-One task per watched event reloads the numbers after a fact, throttled, and all clients share the encoded
-result.
+One task per watched event reloads the counts, at a limited rate, when a fact (a committed state change)
+arrives. All clients share the encoded result.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class SeatUpdates:
         self._changed.set()
 
     async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
-        """The latest numbers as an event, unless the client already has them."""
+        """Return (message, message id, whether the stream ends), or None if the client is up to date."""
         if not self._latest or _checksum_of(last_event_id) == _checksum_of(self._sse_id):
             return None
         return self._latest, self._sse_id, False
@@ -117,8 +117,8 @@ class SeatUpdates:
 
 
 def _checksum_of(sse_id: str) -> str:
-    """The part of a server-sent event's id that changes with the numbers; unrelated commands change only the
-    offset."""
+    """Return the part of a server-sent event's id that changes with the numbers; unrelated commands change
+    only the offset."""
     return sse_id.rpartition("-")[2]
 
 

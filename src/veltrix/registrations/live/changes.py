@@ -1,8 +1,11 @@
-"""Streams of changes (server-sent events): an event's facts for its organizer, and a registration for its
-holder.
+"""Streams changes as server-sent events: an event's facts to its organizer, and a registration to its holder.
 
-A client that reconnects with `Last-Event-ID` gets what it missed: each fact of an event, once and in order,
-or the latest state of a registration.
+A fact is a state change committed to the ledger (the main database), numbered within its log partition. A
+notice is a mail or webhook. A client that reconnects with `Last-Event-ID` gets each missed fact once and in
+order, or the registration's latest state.
+
+The `news` method of a source returns (encoded messages, last message id, whether the stream ends), or None if
+there is nothing to send.
 """
 
 from __future__ import annotations
@@ -113,7 +116,7 @@ class EventFactCache(RecentFactsCache):
         self._initializing = None
 
     async def has_reached(self, seq: int) -> bool:
-        """Whether the partition has reached this sequence number. Raises `PortError`.
+        """Return whether the partition has reached this sequence number. Raises `PortError`.
 
         The partition's other events use sequence numbers too, so a client that was connected to another
         process may be ahead of `last`.
@@ -124,7 +127,7 @@ class EventFactCache(RecentFactsCache):
         return seq <= max(self.last, self._partition_last_seq)
 
     def facts_after(self, seq: int) -> list[bytes] | None:
-        """The encoded facts after `seq`; None if the cache does not reach back that far."""
+        """Return the encoded facts after `seq`; None if the cache does not reach back that far."""
         if seq < self.floor:
             return None
         return [message for fact_seq, message in self._facts if fact_seq > seq]
@@ -149,7 +152,7 @@ class EventFactSource:
         self._cache.clients.pop(client, None)
 
     async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
-        """The facts after the last one the client has."""
+        """Return the facts after the last one the client has."""
         cache = self._cache
         try:
             await cache.initialize()
@@ -166,7 +169,7 @@ class EventFactSource:
         return (b"".join(messages), f"{cache.partition}-{cache.last}", False) if messages else None
 
     async def _parse_last_seq(self, last_event_id: str) -> int | None:
-        """The sequence number in a `Last-Event-ID`; None if it is invalid or in the future."""
+        """Return the sequence number in a `Last-Event-ID`; None if it is invalid or in the future."""
         partition, _, number = last_event_id.partition("-")
         if partition != str(self._cache.partition) or not (number.isascii() and number.isdecimal()):
             return None
@@ -183,7 +186,7 @@ class EventFactSource:
         )
 
     async def _from_ledger(self, seq: int) -> tuple[bytes, str, bool]:
-        """Missed facts that are no longer cached, read from the ledger."""
+        """Return missed facts that are no longer cached, read from the ledger."""
         cache, scanned = self._cache, 0
         if cache.floor - seq > limits.STREAM_RESUME_FACTS_MAX:
             return self._begin_event(missed=True)
@@ -256,7 +259,7 @@ class RegistrationSource:
             self._timer.cancel()
 
     async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
-        """The registration and its notices, each only if it has changed.
+        """Return the registration and its notices, each only if it has changed.
 
         Most heartbeats reload only waitlisted registrations, because no fact reports a change of waitlist
         position.
@@ -294,7 +297,7 @@ class RegistrationSource:
         return (messages, sse_id, False) if messages else None
 
     async def _notices(self) -> bytes:
-        """The encoded notices. Schedules another poll while one is unsent."""
+        """Return the encoded notices. Schedules another poll while one is unsent."""
         store = self._changes.deliveries
         async with self._changes.searching:
             deliveries = await store.search(Wanted(registration=self._registration), None, _NOTICES_SHOWN)
@@ -339,7 +342,7 @@ class ChangeStreams:
         settings: LiveSettings,
         event_cache: EventCache,
         hub: StreamHub,
-        single: RegistrationOperations,
+        registration_operations: RegistrationOperations,
         deliveries: Deliveries,
     ) -> None:
         self._queries = queries
@@ -347,7 +350,7 @@ class ChangeStreams:
         self._event_cache = event_cache
         self.clock = clock
         self.hub = hub
-        self.registration_operations = single
+        self.registration_operations = registration_operations
         self.deliveries = deliveries
         self.searching = asyncio.Lock()
         """Serializes searches for notices. All HTTP processes search one database, which keeps few
@@ -404,9 +407,9 @@ class ChangeStreams:
     )
     async def registration(self, request: HttpRequest) -> EventStreamResponse:
         request.query()
-        subject = await self.registration_operations.resolve(request)
-        registration = subject.registration
-        holder = None if subject.link is None else subject.person
+        access = await self.registration_operations.resolve(request)
+        registration = access.registration
+        holder = None if access.link is None else access.person
         source = RegistrationSource(
             self, self.registration_operations, request, registration.id, registration.event, holder
         )
@@ -457,6 +460,6 @@ class ChangeStreams:
 
 
 def encode_fact_event(numbered: NumberedFact, settings: LiveSettings) -> bytes:
-    """A fact as a server-sent event: the same CloudEvent as in webhooks."""
+    """Return a fact as a server-sent event: the same CloudEvent as in webhooks."""
     body = _encoder.encode(public_fact(numbered, settings.current.base_url))
     return event_of("fact", body, f"{numbered.partition}-{numbered.seq}")

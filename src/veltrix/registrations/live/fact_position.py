@@ -1,5 +1,8 @@
-"""The base class of in-memory caches of an event's recent facts, which change streams and door ticket lists
-use."""
+"""The base class for in-memory caches of an event's recent facts, used by change streams and check-in lists.
+
+A fact is a state change committed to the ledger (the main database). Facts are numbered consecutively within
+a log partition.
+"""
 
 from __future__ import annotations
 

@@ -84,7 +84,7 @@ class Lines:
         self._lines = [PartitionWatchers(coalesce_s) for _ in range(partitions)]
 
     def of(self, partition: int) -> PartitionWatchers:
-        """The clients that wait for decisions of a partition."""
+        """Return the clients that wait for decisions of a partition."""
         return self._lines[partition]
 
     def moved(self, progress: PartitionProgress) -> None:
@@ -141,8 +141,8 @@ class QueuePositionSource:
             self._submitter.gateway.unwatch(self._receipt.command, self._reply)
 
     async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
-        """The next event with its id and whether it ends the stream: the decision, or the queue position if
-        it has changed."""
+        """Return the next event with its id and whether it ends the stream: the decision, or the queue
+        position if it has changed."""
         receipt, progress = self._receipt, self._progress
         is_first = not last_event_id
         if (
@@ -164,7 +164,7 @@ class QueuePositionSource:
         return event_of("place", _encoder.encode(position), sse_id), sse_id, False
 
     async def _decision(self) -> bytes | None:
-        """The same body as GET on the receipt; None while undecided."""
+        """Return the same body as GET on the receipt; None while undecided."""
         try:
             settled = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
             if settled is None:
