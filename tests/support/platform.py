@@ -1,4 +1,9 @@
-"""An in-memory platform for tests: the registration service (HTTP) and a pausable processing service."""
+"""An in-memory Veltrix for tests.
+
+The registration service handles HTTP and appends commands to the log. The processing service decides (accepts
+or refuses) them, and stores the resulting state and facts (domain events) in the ledger. Tests can stop
+processing to keep commands pending.
+"""
 
 from __future__ import annotations
 
@@ -90,7 +95,7 @@ def new_idempotency_key() -> str:
 
 
 def person(name: str = "Ada", seats: int = 1, category: str = "std", **overrides: Any) -> dict[str, Any]:
-    """The body of a registration."""
+    """Return the request body for an order of `seats` tickets of the ticket type `category`."""
     return {
         "contact": {"name": name, "email": f"{name.lower()}@example.org"},
         "seats": [{"category": category}] * seats,
@@ -143,7 +148,10 @@ class AcceptingMailServers:
 
 
 class Platform:
-    """The services with their ports, and clients for them."""
+    """Both services with in-memory adapters, which keyword arguments can replace.
+
+    `public` is an anonymous HTTP client. `running_platform` gives the `organizer` client an API key.
+    """
 
     def __init__(
         self,
@@ -229,7 +237,7 @@ class Platform:
         self._responded_ms = wall_clock.now_ms()
 
     async def new_key(self, *scopes: str, organizer: str = "acme") -> str:
-        """A new API key."""
+        """Create an API key, and return its secret."""
         key, text = new_api_key(organizer, [Scope(scope) for scope in scopes], self.entropy, self.clock)
         await self.access.add(key)
         return text
@@ -251,7 +259,7 @@ class Platform:
         await self._processing.start()
 
     async def wait_for_rules_adoption(self) -> None:
-        """Wait until the first partition decides by its newest rules."""
+        """Wait until the first log partition has switched to the configured version of the business rules."""
         head = None
         async with asyncio.timeout(30):
             while head is None or head.rules_version < self._rules_version:
@@ -259,14 +267,14 @@ class Platform:
                 await asyncio.sleep(0)
 
     async def adopt_newest_rules(self) -> None:
-        """Remove the pin of the rules, as an operator would."""
+        """Restart processing with the newest rules version, as when an operator unpins the version."""
         await self.stop_processing()
         self._rules_version = NEWEST_RULES
         await self.start_processing()
         await self.wait_for_rules_adoption()
 
     async def appended(self) -> int:
-        """How many records were appended to the first partition, decided or not."""
+        """Return the number of records in the first log partition, decided or not."""
         _, end = await self.log.bounds(0)
         return int(end)
 
@@ -335,7 +343,7 @@ async def until(condition: Any, timeout_s: float = 30.0) -> None:
 
 
 async def notices_of(platform: Platform) -> Counter[NoticeKind]:
-    """How many mails of each kind follow from the facts so far."""
+    """Count, by kind, the mails that the facts in the ledger call for."""
     facts = [
         numbered
         for number in range(platform.log.identity.partitions)

@@ -1,4 +1,4 @@
-"""Fixtures for a running platform, either shared by the test session or private to one test."""
+"""Fixtures for a `veltrix serve` process, either shared by the test session or private to one test."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class SharedPlatform(ServerProcess):
     """
 
     def __init__(self, directory: Path) -> None:
-        super().__init__(directory, prefix=["env"])  # starts as people start it, and not forked
+        super().__init__(directory, prefix=["env"])  # a prefix forces a real start, not a fork
         self._organizers = count(1)
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="shared platform", daemon=True)

@@ -49,7 +49,7 @@ class ForkedProcess:
         return self.returncode
 
     def send_signal(self, number: signal.Signals) -> None:
-        """Send a signal, unless it has ended."""
+        """Send a signal, unless the process has exited."""
         if self.returncode is None:
             os.kill(self.pid, number)
 
@@ -70,7 +70,7 @@ Process = ForkedProcess | asyncio.subprocess.Process
 async def veltrix(
     *arguments: str, env: Mapping[str, str], one_output: bool = False, below: Sequence[str] = ()
 ) -> Process:
-    """Start `veltrix ARGUMENTS`. `below` is a wrapper command, and `one_output` merges stderr into stdout."""
+    """Start `veltrix ARGUMENTS`, optionally under a wrapper command or with stderr merged into stdout."""
     if not below and env.get("PYTHONPATH") == os.environ.get("PYTHONPATH"):
         return await _forked(arguments, env, one_output)
     return await asyncio.create_subprocess_exec(

@@ -18,7 +18,7 @@ TRANSFER = {"account_holder": "Example Society", "iban": "DE89370400440532013000
 
 
 async def settle():
-    """Lets the ticker, jobs and mails catch up, in virtual time."""
+    """Wait in virtual time for deadlines, background jobs and mails to be processed."""
     await asyncio.sleep(20)
 
 
@@ -28,6 +28,8 @@ def mail_text(mail):
 
 
 class EventClient:
+    """Calls the API for one event, as its organizer or as a buyer."""
+
     def __init__(self, platform, event):
         self.platform, self.id, self.path = platform, event, f"/v1/events/{event}"
         self.console = f"/console/events/{event}"
@@ -44,6 +46,7 @@ class EventClient:
         return response.json()["registration"] | {"link": response.json()["link"]}
 
     async def buy(self, name="Ada", tickets=1):
+        """Place an order, and record its full payment."""
         order = await self.order(name, [{"category": "std"}] * tickets)
         payment = {"amount_minor": order["payment"]["due_minor"]}
         (
@@ -75,7 +78,7 @@ async def open_event_client(platform, settings=FILM, **changes):
 
 @asynccontextmanager
 async def event_with_mail(settings=FAST_SETTINGS, **event):
-    """Yield an open event with mail delivery running, on the clock that `wall_clock` advances."""
+    """Open an event, start mail delivery, and yield an organizer client with its mailbox."""
     async with running_platform(settings) as platform:
         host = InvitingOrganizer(platform, await platform.open_event(**event))
         await host.notification.start()

@@ -1,4 +1,8 @@
-"""Applies the safety measures that follow a restore, without actually losing any data."""
+"""Makes a test platform behave as if it had just been restored from a backup, without losing any data.
+
+It runs the safety measures of a restore, such as skipping ticket numbers that may have been issued since the
+backup.
+"""
 
 from tests.support.clock import wall_clock
 from veltrix.domain.limits import NEWEST_RULES

@@ -1,15 +1,18 @@
-"""The rules versions that introduced features, for tests of the legacy rules."""
+"""The versions of the business rules that introduced each feature.
+
+Old versions are kept so that old command logs replay identically. Tests select them with these constants.
+"""
 
 from __future__ import annotations
 
 from typing import Final
 
 VERSION_4: Final = 4
-"""Add-ons, payments and codes for single categories. People wait only for the pools that are short."""
+"""Introduced add-ons, payments, access codes per ticket type, and waiting only for pools that lack seats."""
 
 
 MONEY_SOURCES: Final = 6
-"""Payments have a source, and can wait for the organizer's decision."""
+"""Introduced payment sources, and payments that wait for the organizer's decision."""
 
 VERSION_7: Final = 7
 BOOKINGS: Final = 7

@@ -1,4 +1,7 @@
-"""A small theatre with reserved seats."""
+"""A sample theatre with three rows of eight reserved seats, and request bodies for it.
+
+In the API, `seats` are tickets, `seat` is a ticket number, and `spot` is the reserved seat.
+"""
 
 from typing import Any
 

@@ -151,7 +151,7 @@ def _etcd_ready(port: int) -> bool:
 
 
 class Engine(NamedTuple):
-    """`start` runs the engine in a directory until the stack is closed, and returns its process and port."""
+    """The functions that start an engine (returning its process and port) and check its readiness."""
 
     start: Callable[[Tools, Path, ExitStack], tuple[Running, int]]
     ready: Callable[[int], bool]
@@ -265,8 +265,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 
 def engines_of(item: pytest.Item) -> Iterator[str]:
-    """Yield the engines that a test needs: as a fixture, or for the adapter that its parameter is or
-    names."""
+    """Yield the engines that a test needs, judging by its fixtures and its adapter parameters."""
     names = set(getattr(item, "fixturenames", ()))
     parameters = getattr(getattr(item, "callspec", None), "params", {})
     for value in parameters.values():

@@ -1,4 +1,8 @@
-"""Backs up and restores a platform in simulated time, while the fake payment provider keeps its state."""
+"""A harness for testing online payments across a backup and restore.
+
+It runs an in-memory platform in simulated time against a fake Stripe or Mollie (`double`). The fake keeps its
+state during a restore, so it knows payments that the platform has lost. Amounts are in cents.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +39,7 @@ EVERYTHING = ("log", "ledger", "vault", "documents", "journal_store")
 RECORDS = ("documents", "journal_store")
 """The stores that lose data when a cluster's PostgreSQL is restored. The ledger is rebuilt from the log."""
 SETTLED_S = 45
+"""Simulated seconds that `settle` allows for background work."""
 EVENT = TERMS | {"pools": [{"key": "main", "capacity": 20}], "refund_steps": [{"hours": 24, "percent": 80}]}
 _PROVIDERS = {
     "stripe": (stripe.StripeDouble, Stripe, stripe.KEY),
@@ -43,12 +48,18 @@ _PROVIDERS = {
 
 
 def balance(books, currency="EUR"):
-    """Return the lines of the provider's balance that have an amount, by their first word."""
+    """Return the nonzero rows of the accounting export's "Provider balance" sheet, keyed by their first
+    word.
+    """
     rows = books.sheet("Provider balance")
     return {name.split()[0].strip(",:"): amount for name, code, amount in rows if amount and code == currency}
 
 
 class Buyer:
+    """A buyer's order: its id and secret link and, after checkout, the ids of the payment and the
+    provider's page.
+    """
+
     def __init__(self, registration, link):
         self.id, self.link = registration, link
         self.payment = self.page = ""
@@ -89,7 +100,7 @@ class RestoredShop:
         return await next(owners, self.double).send(method, url, headers, body)
 
     async def connect(self, secret, **settings):
-        """Save the key of another account or mode, which has its own double. Returns the previous one."""
+        """Switch to another provider account or mode, with a new fake. Return the previous fake."""
         previous, self.double = self.double, type(self.double)(listening=False, now_s=self.clock.now_s)
         vars(self.double).update(
             secret=secret,
@@ -125,7 +136,7 @@ class RestoredShop:
         await self.platform.stop_processing()
 
     async def settle(self):
-        """Deliver the provider's webhooks, and let the workers work."""
+        """Deliver the provider's webhooks, and wait for background work."""
         notices, self.double.notices = self.double.notices, []
         for _, headers, body in notices:
             await self.platform.public.post(
@@ -146,19 +157,22 @@ class RestoredShop:
         await self.start()
 
     async def restore(self, backup=None, parts=EVERYTHING, *, pauses=False) -> RestoreReport:
-        """Stop, put back these parts of a backup, and run the steps of `veltrix restore`."""
+        """Restore the stores in `parts` from a backup, and run the steps of `veltrix restore`.
+
+        `pauses` adds the step that pauses sales. The services stay stopped.
+        """
         await self.stop()
         self._replace_platform(
             self._copy(EVERYTHING) | {name: (backup or {})[name] for name in parts if backup}
         )
         platform, report, self.double.notices = self.platform, RestoreReport(), []
-        coordinator, asked = MemoryCoordinator(platform._cluster), len(self.double.asked)
+        coordinator, earlier_requests = MemoryCoordinator(platform._cluster), len(self.double.asked)
         stores = platform.log, platform.ledger, platform.notices, platform.vault, coordinator, MemoryFeed()
         steps = [*STEPS, partial(pause_events, all_sales=False)] if pauses else STEPS
         await run_steps(
             Stores(*stores, no_published_facts, self.clock), self._session, report, lambda *_: None, steps
         )
-        assert all(request.method == "GET" for request in self.double.asked[asked:])
+        assert all(request.method == "GET" for request in self.double.asked[earlier_requests:])
         return report
 
     def _session(self, log, queries, vault, replies, progress):
@@ -248,6 +262,7 @@ class RestoredShop:
         return [refund["amount_minor"] for refund in refunds if refund["state"] != "failed"]
 
     async def books(self, month):
+        """Run the accounting export for a month, and return it."""
         body, headers = {"month": month, "files": False}, {"idempotency-key": new_idempotency_key()}
         job = (await self.platform.organizer.post("/v1/invoice-books", json=body, headers=headers)).json()
         await self.settle()
@@ -263,12 +278,14 @@ class RestoredShop:
         return [(row["kind"], row["amount_minor"]) for row in reversed(rows)]
 
     async def unaccounted(self):
+        """Return the provider's payments that the platform reports as unaccounted for."""
         return (await self.get("/v1/unaccounted-payments"))["items"]
 
     async def settle_item(self, item, action, **body):
         return await self.post(f"/v1/unaccounted-payments/{item['id']}/settle", action=action, **body)
 
     async def differences(self):
+        """Return the differences between the platform's and the provider's payment records."""
         lines = (await self.platform.organizer.get("/v1/payment-comparison")).text.splitlines()
         return [item["difference"] for line in lines for item in json.loads(line)["differences"]]
 

@@ -1,4 +1,7 @@
-"""Helpers for selling tickets through a simulated payment provider."""
+"""Helpers for selling tickets on an in-memory platform with a simulated payment provider.
+
+An order is "held" while it awaits payment. Its "link" is the secret token with which the buyer accesses it.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager

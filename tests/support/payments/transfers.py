@@ -1,4 +1,7 @@
-"""Registrations that are paid by bank transfer."""
+"""Helpers for orders that are paid and refunded by bank transfer.
+
+The default test ticket costs 2500 cents.
+"""
 
 from tests.support.platform import new_idempotency_key, person
 from veltrix.domain.accounts.account import MoneySource
@@ -6,6 +9,7 @@ from veltrix.domain.commands import Actor, BeginRefund, Envelope
 from veltrix.domain.identifiers import command_id, partition_of
 
 OWN_IBAN = "DE44500105175407324931"
+"""The organizer's bank account."""
 TERMS = {
     "payment": {
         "at_door": True,
@@ -24,7 +28,7 @@ async def order_by_transfer(platform, event, name, seats=1):
 
 
 async def begin_bank_refund(platform, registration_id, amount_minor):
-    """Set owed money aside, as a refund file does."""
+    """Mark an amount as being refunded, as exporting a refund file for the bank does."""
     registration = await platform.ledger.registration(registration_id)
     payments = tuple(payment.id for payment in registration.account.payments)
     command = BeginRefund(
@@ -39,7 +43,7 @@ async def begin_bank_refund(platform, registration_id, amount_minor):
         platform.clock.now_ms(),
         "",
     )
-    settled = await platform.service.base.submitter.gateway.append_and_wait(
+    result = await platform.service.base.submitter.gateway.append_and_wait(
         envelope, partition_of(registration.event), 30, ""
     )
-    assert settled.decision.refusal is None, settled.decision.detail
+    assert result.decision.refusal is None, result.decision.detail

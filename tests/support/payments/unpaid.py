@@ -32,6 +32,7 @@ async def order(platform, event, name, address=HOME, seats=4, **fields):
 
 
 def result(response):
+    """Return "accepted", or the last part of an error response's problem type."""
     return (
         "accepted" if response.is_success else response.json()["type"].rpartition("/")[2].rpartition(":")[2]
     )

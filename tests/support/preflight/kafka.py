@@ -1,4 +1,6 @@
-"""Kafka clusters as the preflight check sees them."""
+"""Builds sample descriptions of a Kafka cluster for the preflight checks, which look for unsafe production
+settings.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Settings of a cluster on this machine."""
+"""Overrides for `load_valid_config` that suit local test servers without TLS or logins.
+
+None removes a setting.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""PostgreSQL servers as the preflight check sees them."""
+"""Sample descriptions of PostgreSQL servers for the preflight checks, which look for unsafe production
+settings.
+"""
 
 from __future__ import annotations
 

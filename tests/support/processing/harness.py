@@ -1,4 +1,9 @@
-"""A test harness for the processing service, with in-memory adapters and fault injection."""
+"""A test harness for the processing service, with in-memory adapters and fault injection.
+
+The service has three parts. The processor decides the commands of a log partition and commits the results to
+the ledger (the database). The relay publishes the resulting facts (domain events) to the feed. The ticker
+appends commands when deadlines pass. A grant is the exclusive ownership of a partition.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +98,12 @@ class RecordingMetrics(NullMetrics):
 
 
 class FlakyLedger(MemoryLedger):
-    """A ledger whose commits raise the errors in `script`, before or after writing."""
+    """A ledger with injectable errors.
+
+    Each commit consumes one item of `script`: None to succeed, or ("before" or "after", error) to fail before
+    or after writing. `refuse` can return an error for particular changes. `mark_errors` are raised when the
+    relay saves its position. `tries` records the offset range of each commit attempt.
+    """
 
     def __init__(self, clock: ManualClock) -> None:
         super().__init__(clock=clock)
@@ -128,7 +138,7 @@ class FlakyLedger(MemoryLedger):
 
 
 class FlakyFeed(MemoryFeed):
-    """A feed that raises the errors in `script`, and records the published facts."""
+    """A feed whose `script` injects errors as in `FlakyLedger`. It records the published sequence numbers."""
 
     def __init__(self) -> None:
         super().__init__()

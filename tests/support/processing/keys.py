@@ -1,4 +1,8 @@
-"""Helpers for testing the destruction of encryption keys."""
+"""Helpers for testing the destruction of encryption keys.
+
+Each command's personal data has its own key in the vault. The key is destroyed when the person is erased, or
+when it is abandoned because its command was not accepted.
+"""
 
 from tests.support.platform import Platform, new_idempotency_key, until
 from veltrix.ops.vault_audit import VaultAudit
@@ -31,7 +35,10 @@ async def erase(platform: Platform, event: str, email: str) -> None:
 
 
 async def wait_for_relay(platform: Platform, event: str) -> None:
-    """The relay works in order, so it is done with all earlier decisions once it has erased a spare key."""
+    """Wait until the relay, the background task that destroys keys, has handled all decisions so far.
+
+    The relay works in order, so this requests the destruction of a spare key and waits for that.
+    """
     [(spare, _)] = await platform.vault.reserve(1)
     entry = await platform.service.base.event_cache.latest(event)
     await platform.service.features.invoices.keys.destroy(entry, spare)

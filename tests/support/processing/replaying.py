@@ -1,4 +1,4 @@
-"""Generates command logs, and replays them in batches into an in-memory ledger."""
+"""Generates command logs, and replays them in batches into an in-memory ledger (the database of results)."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def random_log(random: Random, length: int) -> list[LogRecord]:
     """Generate random commands, mixed with invalid and duplicate records."""
     partition = Partition()
     values: list[tuple[bytes | Envelope, int]] = []
-    asker = CommandGenerator(partition, [])
+    generator = CommandGenerator(partition, [])
     if random.random() < 0.5:
         partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
         values.append(partition.log[-1])
@@ -52,12 +52,12 @@ def random_log(random: Random, length: int) -> list[LogRecord]:
         created = partition.judge(
             partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))
         )
-        asker.events.append(created.decision.event)
+        generator.events.append(created.decision.event)
         values.append(partition.log[-1])
         partition.judge(partition.envelope(OpenEvent(), created.decision.event))
         values.append(partition.log[-1])
     for _ in range(length):
-        envelope = asker.envelope(any_intent(random, partition.state.rules_version))
+        envelope = generator.envelope(any_intent(random, partition.state.rules_version))
         if envelope is not None:
             partition.judge(envelope)
             values.append(partition.log[-1])
@@ -100,6 +100,7 @@ class Replay:
     """Decides a log into a ledger in memory, batch by batch."""
 
     def __init__(self, quarantined: Mapping[int, str] | None = None, partition: int = 0) -> None:
+        """`quarantined` holds the offsets of records that are set aside instead of being decided."""
         self.ledger = MemoryLedger()
         self.quarantined = quarantined or {}
         self.state = PartitionState(partition)
@@ -114,16 +115,16 @@ class Replay:
             await self.ledger.take_over(self.state.partition, TERM, "me", self.log)
             self._owned = True
         outcomes: list[Outcome] = []
-        left = records
-        while left:
-            entries = read_entries(left)
+        remaining = records
+        while remaining:
+            entries = read_entries(remaining)
             await load_state(self.state, entries, self.ledger)
             outcome = decide_batch(self.state, entries, TERM, self.quarantined)
             await self.ledger.commit(outcome.changes)
             forget_touched(self.state, self.events_cached)
             self.continuations += outcome.continuations
             outcomes.append(outcome)
-            left = left[len(entries) :]
+            remaining = remaining[len(entries) :]
         return outcomes
 
     async def rows(self) -> Rows:

@@ -248,7 +248,7 @@ EXEMPTION = re.compile(r"(ruff:\s*)?noqa\b(:\s*[A-Z]+\d+([,\s]+[A-Z]+\d+)*)?|typ
 
 
 def exemption_findings(source: str) -> Iterator[str]:
-    """Find exemptions without a reason in the same comment or at the start of a run of equal ones."""
+    """Find lint and type suppressions without a reason. Identical ones on consecutive lines may share one."""
     if not EXEMPTION.search(source):
         return  # finding comments takes longer than parsing
     explained: dict[int, str] = {}  # line -> which exemption

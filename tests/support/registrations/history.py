@@ -1,4 +1,6 @@
-"""Creates mail records, so that a registration's history can list them."""
+"""Stores notices (records of outgoing mails) for the ledger's facts (domain events), so that a
+registration's history lists mails.
+"""
 
 from veltrix.domain.notices import addressees
 from veltrix.ports.notification.notices import Notice, Planned

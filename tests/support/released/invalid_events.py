@@ -1,6 +1,8 @@
-"""Invalid events for the recordings of released rules.
+"""Submits invalid event definitions, so that a release's refusals are recorded for replay (see
+`rules_replay.py`).
 
-Each breaks one validation rule, because a decision reports only the first error.
+Each definition breaks one validation rule, because a decision reports only the first error. A `category` is a
+ticket type: `addon_to=()` makes it an add-on to any ticket, and `card` makes it a multi-visit pass.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
-"""Generates the GET requests whose responses are recorded for a release: every OpenAPI operation with
-every matching set of example parameters.
+"""Generates the GET requests whose responses are recorded for a release.
+
+An `Example` is a user with a set of parameter values. Every OpenAPI operation is combined with every matching
+example, which gives a request (`Question`).
 """
 
 from __future__ import annotations
@@ -18,7 +20,10 @@ REPRESENTATIONS = ("format", "by")
 TEXT_FORMATS = ("json", "ndjson", "csv")
 TEXT_TYPES = {"application/json", "application/x-ndjson", "text/csv", "text/plain", "text/event-stream"}
 EVENTS_WITH_DOCUMENTS = ("devdays", "concert")
-"""The events that have most data. Their names need none of the fonts that differ between machines."""
+"""The events whose binary files are recorded too.
+
+They have the most data, and need no machine-specific fonts.
+"""
 LISTS = {
     "series": "/v1/series",
     "draft": "/v1/drafts",
@@ -27,7 +32,7 @@ LISTS = {
     "member": "/v1/members",
     "notice": "/v1/notices?limit=10",
 }
-"""Path parameters, and the lists of an organizer that have their values."""
+"""For each path parameter, the list endpoint that provides its values."""
 EVENT_LISTS = {"message": "messages", "file": "refund-files"}
 """Path parameters, and the lists of an event that provide their values."""
 
@@ -72,6 +77,7 @@ def questions_for(operations: Mapping[str, Json], examples: Iterable[Example]) -
 
 
 def _fits(example: Example, operation: Json) -> bool:
+    """Return whether the example may call the operation and accepts its response format."""
     is_public = not operation.get("security") or {} in operation["security"]
     has_text = not TEXT_TYPES.isdisjoint(operation["responses"]["200"]["content"])
     return (is_public or bool(example.who)) and (has_text or example.with_documents)
@@ -89,6 +95,7 @@ def _query_values(parameter: Json, example: Example) -> list[Any]:
 
 
 def _first_parts(event: Json) -> Iterator[dict[str, str]]:
+    """Yield parameters for the event's first ticket type, access code and form question."""
     yield {"category": event["categories"][0]["key"]}
     yield from ({"code": code["id"]} for code in event["access_codes"][:1])
     yield from ({"question": question["key"]} for question in event["form"]["questions"][:1])

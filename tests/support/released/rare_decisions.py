@@ -1,6 +1,8 @@
 """Command sequences for branches of the domain rules that neither tests nor random commands reach.
 
-Their decisions are recorded at a release and replayed by later versions, so they need no assertions.
+Their decisions are recorded at a release and replayed by later versions, so they need no assertions, and many
+commands are invalid on purpose. `Partition` decides commands in memory. In commands, `seat` is a ticket
+number, `category` a ticket type, and amounts are in minor units.
 """
 
 from __future__ import annotations
@@ -50,8 +52,10 @@ STD, VIP = category("std", price_minor=4000), category("vip", price_minor=7000)
 MEAL = category("meal", price_minor=1000, addon_to=("std",))
 DAYS = tuple(Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2, 3))
 HOLDER: dict[str, Any] = {"actor": Actor.REGISTRANT, "holder": 1}
+"""Options that send a command as the order's first holder instead of the organizer."""
 AT_DOOR, BY_HAND, PROVIDER = PaymentMethod.AT_DOOR, MoneySource.BY_HAND, MoneySource.PROVIDER
 FIRST_RULES = 11
+"""The oldest rules version that supports these scenarios."""
 
 
 class Sale:
@@ -109,6 +113,7 @@ class Sale:
 
 
 def suspicious_orders(partition: Partition) -> None:
+    """Confirm and cancel orders that count towards the limit on unpaid tickets."""
     sale = Sale(partition, unpaid_limit=UnpaidLimit(100))
     for method in PaymentMethod:
         order = sale.order(payment=method, origin=Origin("network", f"mailbox-{method}"))
@@ -123,6 +128,7 @@ def suspicious_orders(partition: Partition) -> None:
 
 
 def rare_orders(partition: Partition) -> None:
+    """Order with invalid add-ons, by import and without a payment method, and confirm holds as the buyer."""
     extras = [category(f"extra-{number}", addon_to=()) for number in range(limits.ADDONS_PER_TICKET_MAX + 1)]
     sale = Sale(
         partition,
@@ -145,6 +151,9 @@ def rare_orders(partition: Partition) -> None:
 
 
 def price_steps(partition: Partition) -> None:
+    """Order beyond an early-bird quota, and approve applications after their ticket type's sale has
+    closed.
+    """
     early = category("early", "main", "early", price_minor=3000)
     sale = Sale(
         partition,
@@ -165,6 +174,7 @@ def price_steps(partition: Partition) -> None:
 
 
 def ticket_changes(partition: Partition) -> None:
+    """Change the type of tickets, cancel with a fee, and change a waitlisted order."""
     sale = Sale(partition)
     for order in (
         sale.order(addons=(ChosenAddOn(seat=0, category="meal"),)),
@@ -191,6 +201,7 @@ def ticket_changes(partition: Partition) -> None:
 
 
 def former_holders(partition: Partition) -> None:
+    """Transfer an order repeatedly, then pay, invoice, correct and erase for its former holders."""
     sale = Sale(partition, one_per_email=True)
     order, other = sale.order(), sale.paid_order(guests=(Guest("guest", BOX),))
     sale.ask(commands.Transfer(other, sale[order].person, BOX, corrects=True))
@@ -219,6 +230,7 @@ def former_holders(partition: Partition) -> None:
 
 
 def rare_payments(partition: Partition) -> None:
+    """Cover oversized, reversed, unmatched and test-mode payments, and a currency with three decimals."""
     sale = Sale(partition)
     order = sale.paid_order("std", "vip")
     sale.pay(order, limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX)
@@ -260,6 +272,7 @@ def rare_invoices(partition: Partition) -> None:
 
 
 def rebookings(partition: Partition) -> None:
+    """Move checked-in, paid, unpaid and waitlisted orders from a cancelled event to another one."""
     source, target = Sale(partition, 3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
     admitted, paid, unpaid, waiting = source.paid_order(), source.paid_order(), source.order(), source.order()
     source.pay(waiting, 100)
@@ -278,6 +291,7 @@ def rebookings(partition: Partition) -> None:
 
 
 def changed_days(partition: Partition) -> None:
+    """Cancel, refund and reschedule single days of a three-day event."""
     sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local)
     late, transferred = sale.order(), sale.order("std", payment=AT_DOOR)
     sale.pay(transferred, 4000, FIRST_PAYMENT, PROVIDER)
@@ -318,7 +332,7 @@ def full_accounts(partition: Partition) -> None:
 
 
 def accounts_of_rules_10(partition: Partition, version: int) -> None:
-    """Registrations from before the journal get their accounts when `version` is adopted."""
+    """Create orders under rules version 10, which has no per-order accounts, and pay them under `version`."""
     sale = Sale(partition)
     expired, paying = sale.order(), sale.order(payment=AT_DOOR)
     sale.pay(expired, 100)

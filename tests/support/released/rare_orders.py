@@ -1,6 +1,8 @@
-"""Command sequences for rare cases of forms, discounts and chargebacks under rules version 12.
+"""Command sequences for rare cases of forms, discounts and chargebacks under version 12 of the business
+rules.
 
-Their decisions are recorded at a release and replayed by later versions.
+Their decisions are recorded at a release and replayed by later versions, so they need no assertions.
+`Partition` decides commands in memory. A "std" ticket costs 4000 cents and a "vip" ticket 7000.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""Command sequences for rare cases of seating plans, time slots and day tickets under rules version 12.
+"""Command sequences for rare cases of seating plans, time slots and day tickets under version 12 of the
+business rules.
 
-Their decisions are recorded at a release and replayed by later versions.
+Their decisions are recorded at a release and replayed by later versions, so they need no assertions, and many
+commands are invalid on purpose. In commands, `spot` is a reserved seat and `seat` a ticket number.
 """
 
 from __future__ import annotations
@@ -35,6 +37,9 @@ C: 1c 2w 3W 4c 5, 6a 7x 8w
 
 
 def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeItem:
+    """Return a programme item, by default with three ten-minute slots ("entry/1" to "entry/3") for two
+    people each.
+    """
     return ProgrammeItem(
         time,
         text("Slots"),
@@ -77,6 +82,7 @@ def full_house(partition: Partition) -> None:
 
 
 def changed_spots(partition: Partition) -> None:
+    """Edit the seating plan after seats were sold, then change the order's seats and ticket types."""
     sale = _theatre(partition)
     order = sale.order("main", "wheelchair", "standing", spots=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
     for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
@@ -101,12 +107,13 @@ def invalid_slots(partition: Partition) -> None:
 
 
 def changed_slots(partition: Partition) -> None:
-    most = limits.TIMED_ADDONS_PER_TICKET_MAX
-    meals = _item("meal", categories=("meal",), count=most + 1)
+    """Book and change valid and invalid slots, edit booked slots, and try again after the event has begun."""
+    max_addons = limits.TIMED_ADDONS_PER_TICKET_MAX
+    meals = _item("meal", categories=("meal",), count=max_addons + 1)
     rows = _item(), meals, _item("night", "01:00", categories=("vip",), count=1)
     sale = Sale(partition, programme=rows)
-    slots = ("entry/1", *(f"meal/{number + 1}" for number in range(most + 1)))
-    sale.order(addons=(ChosenAddOn(seat=0, category="meal"),) * (most + 1), slots=slots)
+    slots = ("entry/1", *(f"meal/{number + 1}" for number in range(max_addons + 1)))
+    sale.order(addons=(ChosenAddOn(seat=0, category="meal"),) * (max_addons + 1), slots=slots)
     sale.order("vip")
     order = sale.paid_order("std", "std", slots=("entry/1",) * 2)
     for slot in ("entry/9", "entry/3"):

@@ -1,6 +1,8 @@
-"""Decides a log under an earlier rules version and under version 11, and compares the results.
+"""Replays a command log under an earlier version of the business rules and under version 11 (`BASE_RULES`),
+and compares the results.
 
-Money is removed from the log first, because the current rules keep it differently.
+Prices and payments are removed first, because version 11 accounts for money differently. A log switches
+versions with an `adopt_rules` command. A record is quarantined if deciding it raises an error.
 """
 
 from __future__ import annotations
@@ -19,7 +21,9 @@ _ABOUT_MONEY = re.compile(
     rb'"kind":"(\w+_(payment|refund|invoice|money|occurrence|account))"|"order":"|"invoiced":'
 )
 _CHANGED_ON_PURPOSE = (".ended_before_transfer", ".renewed", ".invoice_wish")
-"""What a transfer hides from the new holder, the links that a correction ends, and the buyer's invoice."""
+"""Fields that may differ: data hidden from a new holder, links revoked by a correction, and invoice
+requests.
+"""
 
 
 def recorded_logs(rules_version: int) -> list[Log]:

@@ -1,7 +1,8 @@
-"""Recordings of released rules versions: the file format, the replay, and the report of a difference.
+"""Reads and replays the recordings which prove that a released version of the business rules never changes.
 
-A recording holds logs with the decisions and facts that a release made of them. The replay needs only the
-records' bytes and append times, so a recording stays valid when the code that generated its logs changes.
+A recording holds command logs with the decisions (accepted or refused) and facts (domain events) that a
+release produced. The replay needs only the records' bytes and append times, so a recording stays valid when
+the code that generated its logs changes.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ ABSENT: Final = "(absent)"
 
 
 class Result(msgspec.Struct):
-    """The outcome of one record.
+    """The outcome of one log record.
 
-    `facts` are wire bytes, and `continues` is true if more promotions are due.
+    `facts` are serialized, and `continues` is true if more waitlist promotions are due.
     """
 
     decision: dict[str, Any]

@@ -1,5 +1,8 @@
 """Generates candidate command logs, from which `write_rules.py` selects the regression recording of each
-rules version.
+version of the business rules.
+
+The logs come from the simulator, tests, random commands, fixed scenarios and mutations of those. A log
+"adopts" a rules version with an `AdoptRules` command.
 """
 
 from __future__ import annotations
@@ -151,9 +154,9 @@ def random_walk(rules_version: int, seed: int) -> Log:
     """Return random commands for two small events, as the domain's state machine draws them."""
     random, partition = Random(f"{rules_version}/{seed}"), under_rules(rules_version)
     events = [partition.create(any_spec(random, slug, rules_version)) for slug in ("first", "second")]
-    asker = CommandGenerator(partition, events)
+    generator = CommandGenerator(partition, events)
     for _ in range(WALK_STEPS):
-        envelope = asker.envelope(any_intent(random, rules_version))
+        envelope = generator.envelope(any_intent(random, rules_version))
         if envelope is not None:
             partition.judge(envelope)
     return _log_of(f"random walk, seed {seed}", partition)

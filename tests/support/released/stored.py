@@ -72,7 +72,9 @@ class Release:
         return int(self._metadata(deployment)["time_ms"])
 
     def beacon_key(self, deployment: str) -> str | None:
-        """Return the key of the local beacon; None for releases that were recorded without one."""
+        """Return the public key of the fake randomness beacon for draws, or None if the recording has
+        none.
+        """
         return self._metadata(deployment).get("beacon_key")
 
     def provider_state(self, deployment: str) -> dict[str, Any] | None:
@@ -371,7 +373,7 @@ CORRECTED = [
     Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
     Corrected("there are more kinds of mails, which know more", path="/v1/templates", before=None),
 ]
-"""A line for each corrected result, in the order of the API's topics."""
+"""The intended changes to recorded responses, in the order of the API's topics."""
 
 
 def unexplained(before: Responses, today: Responses, expected: Sequence[Corrected] = ()) -> str:

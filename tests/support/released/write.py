@@ -86,7 +86,7 @@ async def populate(
     merchant = Merchant(platform, provider, clock)
     await merchant.sell_in_advance()
     await clock.later(ADVANCE_SALE_MS / 1000)
-    # `fill` moves the clock ahead of PostgreSQL's, which delays mails. So all that waits for one precedes it.
+    # `fill` moves the clock ahead of PostgreSQL's, which delays mails. Steps that wait for mail come first.
     await announce(platform)
     async with own_mail_accounts(platform, services.microsoft):
         draw = await open_beacon_draw(platform)

@@ -1,6 +1,8 @@
-"""Adds the folder `incident` to a release's recording: data after a restore and during outages.
+"""Records a release's data after a restore and during outages, so that later versions can test upgrading from
+it.
 
-The cluster's data is that of the single machine after `veltrix move`.
+The scenario (`Incident`) runs on a single machine, and `veltrix move` then migrates the data to a cluster.
+Both states are written to tests/released/NAME/incident.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ channel = "smtp"
 
 
 def incident_settings(directory: Path, provider: Provider, mail_server: MailServer) -> str:
-    """Wallet passes with a new certificate, and the local addresses of all other services."""
+    """Return TOML settings for wallet passes, the fake payment provider and the local mail server."""
     return provider.settings + SETTINGS.format(
         files=wallet_files(directory), url=provider.url, port=mail_server.port
     )

@@ -1,7 +1,8 @@
-"""Records the rules versions that have no recording yet: `make released-rules NAME=0.7.0`.
+"""Records regression logs for new versions of the business rules: `make released-rules NAME=0.7.0`.
 
-Many logs are decided under each version. Those are kept that add to the coverage: a branch of the domain for
-a kind of command, a refusal, a fact, or a field in which the version differs from the one before or after it.
+Many candidate command logs are decided under each version, and those that cover a new "feature" are kept. A
+feature is a kind of command combined with a code branch, a refusal, a fact (domain event), or a field that
+differs in an adjacent version. `rules_replay.py` replays the recordings.
 """
 
 from __future__ import annotations
@@ -91,9 +92,9 @@ TESTS: Final = (
 CONFERENCE_RULES: Final = 7
 """The simulator's conferences need this rules version."""
 COURSE_RULES: Final = 11
-"""So do its courses."""
+"""The simulator's courses need this rules version."""
 SEATING_RULES: Final = 12
-"""So do its time slots, reserved seats, and draws that prove their winners."""
+"""The simulator's time slots, reserved seats and verifiable draws need this rules version."""
 
 SEEDS_OF_A_KIND: Final = 3
 SIMULATED_RECORDS: Final = 300
@@ -291,7 +292,7 @@ def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Record
 
 
 def _upgraded(log: Log, rules_version: int, random: Random) -> Log:
-    """Return a log that begins under an older version, so that the new one meets what the old one left."""
+    """Return a log that starts under an older rules version and upgrades at a random offset."""
     offset, older_version = random.randrange(2, len(log.records)), random.randrange(1, rules_version)
     upgraded = sources.adopting(sources.adopting(log, rules_version, offset), older_version)
     return replace(upgraded, source=f"upgrade in {log.source}")

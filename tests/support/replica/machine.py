@@ -1,4 +1,6 @@
-"""A replicated `veltrix serve` instance that tests can crash, wipe and restore."""
+"""A `veltrix serve` process that replicates its SQLite files with Litestream, and that tests can crash,
+wipe and restore.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +22,7 @@ from tests.support.replica.advice import follow_advice
 class Machine(ServerProcess):
     @property
     def saved_key(self) -> Path:
+        """The copy of the master key that survives a wipe of the data directory."""
         return self.directory.with_name("saved-key")
 
     @property

@@ -1,4 +1,6 @@
-"""Runs the replicator in the test's own process."""
+"""Runs the replicator, which continuously backs up the SQLite files with Litestream, in the test's own
+process.
+"""
 
 import time
 from contextlib import contextmanager

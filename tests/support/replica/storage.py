@@ -41,7 +41,7 @@ def replica_settings(url: object, **overrides: object) -> dict[str, str]:
 
 
 class S3:
-    """SeaweedFS behind a relay, which drops all connections while the storage `is_away`."""
+    """SeaweedFS behind a TCP proxy, which can drop all connections to simulate an outage."""
 
     def __init__(self, server_port: int, sftp_settings: dict[str, str]) -> None:
         self.sftp_settings = sftp_settings
@@ -55,8 +55,8 @@ class S3:
         return replica_settings(url, access_key_id=_ACCESS_KEY, password=_SECRET)
 
     async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._server_port)
-        await asyncio.gather(self._copy(reader, far_writer), self._copy(far_reader, writer))
+        server_reader, server_writer = await asyncio.open_connection("127.0.0.1", self._server_port)
+        await asyncio.gather(self._copy(reader, server_writer), self._copy(server_reader, writer))
 
     async def _copy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(OSError):

@@ -1,4 +1,8 @@
-"""Helpers for moving a registration to another date of its series."""
+"""Helpers for moving a registration to another date of its series (a recurring event, with one event per
+date).
+
+A "link" is the secret token with which the holder accesses the registration.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ async def link_of(platform, registration_id):
 
 
 async def notice_kinds(platform, partitions=1):
-    """Return (event id, notice kind) for each notice that the ledger's facts call for."""
+    """Return (event id, kind of mail) for each mail that the stored facts (domain events) call for."""
     kinds = []
     for partition in range(partitions):
         for numbered in await platform.ledger.facts(partition, -1, 1_000):

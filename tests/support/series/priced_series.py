@@ -1,4 +1,6 @@
-"""Helpers for a series with prices and refund terms."""
+"""Helpers for a series (a recurring event) whose tickets cost 40 EUR and are refundable until 24 hours
+before the start.
+"""
 
 from tests.support.payments.transfers import TERMS
 from tests.support.platform import person
@@ -22,6 +24,7 @@ EARLY_BIRD = {
 
 
 def accepted(response):
+    """Assert that the response is successful, and return its JSON."""
     assert response.is_success, response.text
     return response.json()
 
@@ -44,5 +47,6 @@ async def paid_order(platform, event, *ticket, **fields):
 
 
 async def as_staff(platform, link, action, **body):
+    """Post an action as the organizer, for the order with this buyer's link."""
     order = await registration(platform, link)
     return await platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)

@@ -27,7 +27,10 @@ IN_REQUEST = ContextVar("IN_REQUEST", default=False)
 
 
 class Process:
-    """A registration process. It is killed after `writes_left` more writes of requests, if that is set."""
+    """An HTTP server process.
+
+    If `writes_left` is set, it is killed after that many writes made by requests.
+    """
 
     def __init__(self, simulation):
         self._simulation, platform = simulation, simulation.platform
@@ -81,6 +84,8 @@ class Process:
 
 
 class RemotePort:
+    """A proxy for a store that routes its async methods through `call`."""
+
     def __init__(self, port, call):
         self._port, self._call = port, call
 
@@ -123,6 +128,7 @@ class Simulation:
         return [item["status"] for item in listed.json()["items"]]
 
     async def taken(self, events):
+        """Return the number of seats taken in each event."""
         return [(await self.platform.ledger.event(event)).pools[0].taken for event in events]
 
 

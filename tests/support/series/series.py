@@ -1,4 +1,7 @@
-"""Creates series and lists their dates."""
+"""Creates series (recurring events) through the API, and lists their dates.
+
+Each date gets its own event in the background.
+"""
 
 from __future__ import annotations
 

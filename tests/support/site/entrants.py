@@ -13,7 +13,10 @@ HOUR_MS = 3_600_000
 
 
 async def open_draw(platform: Platform, seats: int = 1, *, beacon: bool = False, **changes: Any) -> str:
-    """Open an event whose draw closes in an hour, and return its id."""
+    """Open an event whose draw closes in an hour, and return its id.
+
+    `beacon` adds public randomness (drand).
+    """
     closes_at = f"{datetime.fromtimestamp((platform.clock.now_ms() + HOUR_MS) // 1000, UTC):%FT%TZ}"
     pools = [{"key": "main", "capacity": seats}]
     return await platform.open_event(pools=pools, draw={"closes_at": closes_at, "beacon": beacon}, **changes)

@@ -1,4 +1,8 @@
-"""A harness for ticket transfers from Ada to Bo, which records the pages and mails that each of them sees."""
+"""A harness for ticket transfers from Ada to Bo, which records the pages and mails that each of them sees.
+
+It runs an in-memory platform with the notification service. A "link" is the secret token of a person's order
+page.
+"""
 
 import html
 import re
@@ -16,6 +20,9 @@ from veltrix.ports.notification.attachments import Attachment
 ADA = {"name": "Ada Lovelace", "email": "ada@example.org"}
 BO = {"name": "Bo Newman", "email": "bo@example.org"}
 WAYS = [(way, by) for way in ("offer", "seat", "all") for by in ("holder", "organizer")]
+"""Pairs of transfer method and initiator: an offer that Bo accepts, or a direct transfer of one or all
+tickets.
+"""
 EVENT = {
     "payment": {"transfer": BANK | {"remind_days": 0}},
     "pools": [{"key": "main", "capacity": 20}],

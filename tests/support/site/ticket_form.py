@@ -1,4 +1,8 @@
-"""A sample conference, and helpers that read and submit its registration form."""
+"""A sample conference with workshop and dinner add-ons, and helpers that read and submit its registration
+form.
+
+Form fields that start with `s0.` belong to the first ticket.
+"""
 
 from __future__ import annotations
 
@@ -84,3 +88,4 @@ KINDS = {
     "phone": ("+49 40 1234", "+49 40 1234"),
     "consent": ("true", True),
 }
+"""For each kind of question, a submitted form value and the answer that it is parsed to."""

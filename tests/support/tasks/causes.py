@@ -1,6 +1,8 @@
 """Triggers each kind of task on the organizer's to-do list.
 
-Each generator is named after a task kind: it creates the cause, yields, and then resolves the cause.
+Each generator is named after a task kind: it creates the cause, yields, and then resolves the cause. `shop`
+is the in-memory platform of `running_organization`, and `shop.double` its fake Stripe. Tickets cost 25 EUR.
+`payments.send` uploads a bank statement line, and `advance_to_task_review` skips the given minutes.
 """
 
 from __future__ import annotations
@@ -113,6 +115,7 @@ async def uploads_full(shop):
 
 
 async def mail_failing(shop):
+    """Open the mail server's circuit breaker, then close it."""
     notices = shop.platform.notices
     assert await notices.change_target(Target(EMAIL, TargetState.OPEN))
     yield
@@ -197,6 +200,7 @@ async def webhooks_disabled(shop):
 
 
 async def stalled(shop):
+    """Add a due job while no job runner is active."""
     for process in shop.processes:
         await process.jobs.close()
     jobs, job = shop.platform.service.jobs.records, Job("all-dates", {}, "key_1", [])
@@ -213,6 +217,7 @@ async def applications(shop):
 
 
 async def suspicious(shop):
+    """Place several unpaid orders from aliases of one e-mail address."""
     event = await shop.platform.open_event(**SALE | {"unpaid_limit": None})
     held = [await order(shop.platform, event, f"g+{number}") for number in range(4)]
     yield
@@ -221,6 +226,7 @@ async def suspicious(shop):
 
 
 async def turned_away(shop):
+    """Order from one IP address until the limit on unpaid tickets refuses orders."""
     _configure(shop, mail_leaves=False)
     await advance_to_task_review()
     event = await shop.platform.open_event(**SALE)
@@ -231,6 +237,7 @@ async def turned_away(shop):
 
 
 async def beacon_overdue(shop):
+    """Let a draw (ticket lottery) wait for an unreachable randomness beacon."""
     draw = await open_draw(shop.platform)
     await draw.enter("Ada")
     shop.platform.beacon.is_down = True
@@ -241,6 +248,7 @@ async def beacon_overdue(shop):
 
 
 async def no_relays(shop):
+    """Open a draw while no server for the randomness beacon is configured."""
     await open_draw(shop.platform)
     shop.platform.beacon.is_down = True
     _configure(shop, has_beacon_relays=False)
@@ -378,6 +386,7 @@ async def cancelled_day_tickets(shop):
 
 
 async def unsupported_pair(shop):
+    """Combine day tickets with a seating plan."""
     event = await shop.platform.open_event(**DAY_TICKETS, hall="A: 1-2")
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"hall": None})
@@ -443,6 +452,7 @@ async def refused_webhooks(shop):
 
 
 async def not_opened(shop):
+    """Make a checkout fail to open, because the provider no longer accepts the API key."""
     secret, shop.double.secret = shop.double.secret, "rk_live_replaced"
     ada = await shop.order("Ada")
     await shop.platform.public.post(f"/r/{ada.link}/pay", data={"key": new_idempotency_key()})
@@ -474,6 +484,7 @@ async def no_vat(shop):
 
 
 async def practice(shop):
+    """Switch payments to test mode."""
     await _send(shop, "PUT", "/v1/payment-account", {"provider": "practice"})
     yield
     await _send(shop, "PUT", "/v1/payment-account", shop.double.account)

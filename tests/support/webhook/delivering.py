@@ -1,4 +1,9 @@
-"""An end-to-end webhook harness: the real notification service on real stores, posting over HTTP."""
+"""An end-to-end webhook harness: the real notification service on real stores, posting over HTTP on a manual
+clock.
+
+The service stores a notice (a queued message) for each fact (domain event) and endpoint, and then delivers
+it.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ HOUR_MS = 3_600_000
 
 @dataclass
 class DeliveryHarness:
-    """Runs a notification service that delivers the facts of `stage` as webhooks."""
+    """Runs a notification service that sends webhooks for the facts that a `NotificationHarness` produces."""
 
     notices: Any
     notification_settings: Any

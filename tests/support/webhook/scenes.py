@@ -1,11 +1,14 @@
-"""Receivers and registrations for tests of webhook delivery."""
+"""A flaky receiver, sample registrations and a shared assertion for webhook tests.
+
+Each fact (domain event) causes one webhook, and has the id "partition-sequence".
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from functools import partial
 
-from tests.support.webhook import receiver as acts
+from tests.support.webhook import receiver as behaviours
 from tests.support.webhook.receiver import running_receiver as receiver_in_real_time
 from veltrix.ports.notification.notices import NoticeStatus
 
@@ -32,13 +35,13 @@ class FlakyHandler:
         self.attempts[webhook_id] += 1
         if self.attempts[webhook_id] > 2:
             self.taken[webhook_id] += 1
-            return await acts.accept(request)
+            return await behaviours.accept(request)
         self.taken[webhook_id] += self.takes
         return await self.failure(request)
 
 
 async def publish_three_registrations(harness):
-    """Open an event, register three people, and publish the five resulting facts."""
+    """Publish five facts: an event's creation and opening, and three registrations."""
     event = await harness.stage.event()
     for name in PEOPLE:
         await harness.stage.register(event, name)

@@ -1,4 +1,8 @@
-"""Browser test of a summer camp's registration form, from defining questions to uploading signed forms."""
+"""Browser test of a summer camp's registration form, from defining questions to uploading signed forms.
+
+In field names, `q0.` is the first question in the organizer's editor, `n.` the quantity of a ticket type, and
+`s0.` the first ticket.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +81,7 @@ async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path
             await enter(tab, "s1.", {"q.born": "2019-03-04"})
             await tab.leave("document.getElementById('order').click()")
             await check_page(tab)
-            assert "€360" in await tab.run(TEXT)
+            assert "€360" in await tab.run(TEXT)  # two tickets of €200, with 20% off the second
             order = await tab.run("location.href")
             await tab.open(f"{url}/console/events/{event}/answer-files")
             assert "1 of 2" in await tab.run(TEXT)

@@ -25,7 +25,9 @@ async def problems(config):
 
 
 async def archive_with(cluster, command, expected):
-    """Finish a segment of the WAL, and wait for these kinds of problems."""
+    """Set PostgreSQL's archive command, and switch WAL segments until exactly the expected problems are
+    reported.
+    """
     await cluster.sql(f"ALTER SYSTEM SET archive_command = '{command}'")
     await cluster.sql("SELECT pg_reload_conf()")
     async with asyncio.timeout(WAIT_S):
@@ -54,7 +56,10 @@ async def test_a_missing_or_old_backup_is_reported(cluster):
 
 
 async def test_a_failing_or_stuck_archive_is_reported_until_it_works(cluster, monkeypatch):
-    """Without a command, PostgreSQL counts no failure, but the segments wait."""
+    """The shell commands `false` and `true` fail and succeed.
+
+    An empty one leaves segments waiting without an error.
+    """
     await archive_with(cluster, "false", ["backup_failed"])
     await archive_with(cluster, "true", [])
     monkeypatch.setattr(limits, "WAL_ARCHIVE_BEHIND_S", 0.0)

@@ -1,4 +1,4 @@
-"""A disk that cannot be written is noticed before anybody sends a request."""
+"""Tests that `DiskCheck` detects a full disk, using a real 1 MiB file system."""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""Tests that `doctor`, `top`, the metrics and the chat alerts report each operational problem and its
-resolution.
+"""Tests that `veltrix doctor`, `veltrix top`, the metrics and chat alerts report each operational problem and
+its resolution.
+
+A real server runs against fake chat, SMTP and Stripe servers. Each context manager in `CAUSES` creates a
+problem on entry and fixes it on exit.
 """
 
 from __future__ import annotations
@@ -56,6 +59,8 @@ SHORT_LIMITS = {
 
 @dataclass
 class Machine:
+    """The running server's configuration and URL, and the fakes that it talks to."""
+
     loaded: Loaded
     chat: Chat
     smtp: MailServer
@@ -95,8 +100,9 @@ class Machine:
         )
 
     async def pass_rounds(self):
-        enough = self.chat.heartbeats + limits.ALERT_ROUNDS + 1
-        await until(lambda: self.chat.heartbeats >= enough, "more heartbeats")
+        """Wait for enough periodic checks to trigger any pending alert. Each check sends a heartbeat."""
+        target = self.chat.heartbeats + limits.ALERT_ROUNDS + 1
+        await until(lambda: self.chat.heartbeats >= target, "more heartbeats")
 
 
 @pytest.fixture
@@ -275,8 +281,8 @@ async def test_a_working_shop_causes_no_alert(machine):
     assert machine.chat.messages == []
 
 
-async def test_damage_is_named_by_its_live_file_and_mailed(machine):
-    """The backup does not name its deleted copy, and `doctor` does not call the databases intact."""
+async def test_database_damage_is_reported_with_the_live_path_and_mailed(machine):
+    """The backup's error must name the live file rather than its temporary copy."""
     async with damaged_page(machine):
         await until(lambda: machine.smtp.accepted, "the mail")
         with pytest.raises(Mismatch, match=f"^{machine.data}/members.db is damaged"):

@@ -1,4 +1,8 @@
-"""`veltrix cluster settings` and `veltrix cluster epoch`, on a real etcd."""
+"""Tests `veltrix cluster settings` and `veltrix cluster epoch` on a real etcd.
+
+Cluster settings are versioned overrides of the configuration file. The epoch is the leading part of the
+fencing tokens, which operators raise after replacing etcd.
+"""
 
 from __future__ import annotations
 

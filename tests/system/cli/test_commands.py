@@ -14,6 +14,7 @@ from veltrix import __version__
 
 
 def test_output_has_no_colour_in_a_pipe_or_with_no_color(tmp_path):
+    """The unknown variable VELTRIX_X makes `config check` print a message that is normally red."""
     assert "\x1b" not in veltrix(tmp_path, "config", "show").stdout
     assert "\x1b[1m" in on_terminal(tmp_path, "config", "show")
     assert "\x1b[3" not in on_terminal(tmp_path, "config", "check", NO_COLOR="1", VELTRIX_X="1")
@@ -35,7 +36,7 @@ def on_terminal(home, *arguments, **variables):
     while True:
         try:
             chunk = os.read(master_fd, 65_536)
-        except OSError:  # Linux' way of saying that the other side is closed
+        except OSError:  # Linux raises EIO once the other end is closed
             break
         if not chunk:
             break
@@ -115,8 +116,8 @@ sys.exit({module!r} in sys.modules)
     assert result.returncode == 0
 
 
-def test_the_deciding_process_loads_no_pages(tmp_path):
-    """`veltrix serve` starts faster, because only processes that answer requests load what that needs."""
+def test_importing_the_embedded_app_does_not_import_the_http_service(tmp_path):
+    """Only the HTTP processes need that module, and skipping it makes `veltrix serve` start faster."""
     code = "import sys, veltrix.app.embedded; sys.exit('veltrix.server.service' in sys.modules)"
     result = subprocess.run(
         [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False

@@ -1,4 +1,8 @@
-"""Tests `veltrix payments check` and `check-account` against a running platform."""
+"""Tests two commands against a running server.
+
+`veltrix payments check` compares recorded payments with the provider's, and `check-account` verifies the
+provider key's permissions. The provider "practice" is the built-in test mode.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,7 @@ async def test_payments_check_matches_a_test_mode_payment_and_rejects_a_bad_date
 
 
 async def test_an_account_check_fails_until_the_permission_is_given(platform: ServerProcess) -> None:
-    """The text names the fix, and the JSON has the transcript."""
+    """The text output names the missing permission, and the JSON output lists the requests to Stripe."""
     with closing(StripeDouble()) as double:
         await platform.stop()
         platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}

@@ -38,6 +38,7 @@ async def test_person_is_exported_and_after_confirmation_erased_from_all_events(
 
 
 async def test_erase_reports_owed_refunds_and_retained_invoices(shared_platform: ServerProcess) -> None:
+    """The buyer pays €219 for a €119 ticket, and so is owed €100. 4731 is an arbitrary sample person."""
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
@@ -57,8 +58,8 @@ async def test_erase_reports_owed_refunds_and_retained_invoices(shared_platform:
     connection = ("--url", shared_platform.url, "--key", key)
     email = person(4731)["contact"]["email"]
     process = await veltrix("person", "erase", email, *connection, env=shared_platform.environment())
-    _, question = await process.communicate()
-    assert "Refund the €100.00 first" in question.decode()
+    _, prompt = await process.communicate()
+    assert "Refund the €100.00 first" in prompt.decode()
     code, out = await shared_platform.run("person", "erase", email, "--yes", *connection)
     assert code == 0, out
     assert f"You still owe {email} €100.00 for {registration}." in out

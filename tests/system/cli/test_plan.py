@@ -1,4 +1,7 @@
-"""Tests the capacity planner, `veltrix plan`, with real stores and measurements."""
+"""Tests `veltrix plan`, which predicts whether a machine can handle a ticket sale, against real servers.
+
+The prediction rests on a calibration: the measured CPU time and traffic of each kind of request.
+"""
 
 import asyncio
 import json

@@ -69,7 +69,7 @@ def serving(tmp_path):
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-@pytest.mark.alike
+@pytest.mark.alike  # only the first case runs without --full
 def test_serve_without_a_terminal_prints_only_json_logs(serving, number):
     platform = serving()
     with urllib.request.urlopen(f"{platform.url}/livez", timeout=TIMEOUT_S) as response:
@@ -124,7 +124,7 @@ def test_low_open_file_limit_is_logged_with_a_remedy(serving):
 
 def test_serve_on_a_terminal_prints_a_banner_and_stops_on_ctrl_c(tmp_path):
     master_fd, slave_fd = pty.openpty()
-    script = str(Path(sys.executable).with_name("veltrix"))  # as in a checkout, where no shell finds it
+    script = str(Path(sys.executable).with_name("veltrix"))  # not on PATH, as in a checkout
     process = subprocess.Popen(
         [script, "serve", "--port", "0", "--data", str(tmp_path / "data")],
         env=environment(tmp_path, TERM="xterm", NO_COLOR="1", COLUMNS="300", PATH="/usr/bin:/bin"),
@@ -141,7 +141,7 @@ def test_serve_on_a_terminal_prints_a_banner_and_stops_on_ctrl_c(tmp_path):
     while True:
         try:
             text += os.read(master_fd, 65_536)
-        except OSError:  # Linux' way of saying that the other side is closed
+        except OSError:  # Linux raises EIO once the other end is closed
             break
     os.close(master_fd)
     assert process.wait(timeout=TIMEOUT_S) == 0

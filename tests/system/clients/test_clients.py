@@ -125,7 +125,10 @@ async def sell_until_killed(platform, key, event, numbers):
 
 
 async def test_documented_order_sync_matches_the_export_after_crashes(workspace, platform):
-    """The client is generated from the core. Both the server and the example are killed during the sale."""
+    """The manual's `copy_orders.py` syncs orders to SQLite.
+
+    Both it and the server are killed during the sale.
+    """
     (example,) = [
         block
         for block in pages.blocks(pages.read(pages.DOCS / "api/changes.md"))
@@ -156,7 +159,7 @@ async def test_documented_order_sync_matches_the_export_after_crashes(workspace,
         with closing(sqlite3.connect(workspace.directory / "orders.db")) as copy:
             copied = [body for (body,) in copy.execute("SELECT body FROM orders")]
         exported = [json.dumps(row) for row in await platform.export(key, event)]
-        assert len(exported) > 45
+        assert len(exported) > 45  # more than half of the 90 buyers finish before the kills
         assert by_id(copied) == by_id(exported)
 
     for first in (0, 30, 60):

@@ -1,4 +1,9 @@
-"""One of a cluster's registration processes alerts the operator."""
+"""Tests that a cluster alerts the operator only once, even if the alerting process is replaced.
+
+One registration (HTTP) process at a time checks for problems, and sends a heartbeat to the fake chat server
+after each check. Stopping the processing service leaves requests undecided, which raises an alert about their
+log partition. A process's `watch` attribute is its base URL.
+"""
 
 import pytest
 

@@ -1,4 +1,8 @@
-"""A cluster follows the majority of its clocks and reports a process whose clock is wrong."""
+"""Tests that a cluster follows the majority of its clocks, and reports a process whose clock is wrong.
+
+The ticker is the service that expires holds (temporary reservations). `wrong_clock` shifts a process's clock
+by the seconds in a file. A process's `watch` attribute is its base URL.
+"""
 
 from __future__ import annotations
 
@@ -58,4 +62,4 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
             await asyncio.sleep(0.2)
             response = await client.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
             statuses = [json.loads(line)["status"] for line in response.text.splitlines()]
-    await assert_audit_passes(cluster, 4)
+    await assert_audit_passes(cluster, commands=4)  # create, open and two registrations

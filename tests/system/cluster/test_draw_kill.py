@@ -1,4 +1,9 @@
-"""A draw survives kill -9 of the processes of a cluster."""
+"""Tests that a draw (ticket lottery) survives kill -9 of a cluster's processes.
+
+The draw takes its random value from a fake of the public drand beacon, and publishes a proof from which the
+result can be recomputed. `dying_draw` kills the first processing process that reaches the middle of the draw.
+A process's `watch` attribute is its base URL.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Processes of 0.8.0 and of this version make identical decisions in a mixed cluster.
+"""Tests that processes of release 0.8.0 and of this version make identical decisions in a mixed cluster.
 
-The newest rules version applies only after the last old process has stopped.
+The business rules are versioned. The cluster keeps version 11, the newest that 0.8.0 knows, until the last
+old process has stopped. A 20% refund for a cancelled event reveals the version: 11 refunds the full price,
+and the newest rules refund 20%. A process's `watch` attribute is its base URL.
 """
 
 import asyncio
@@ -66,8 +68,6 @@ async def wait_for_partitions(cluster, expression, value):
 async def test_both_releases_decide_alike_until_the_new_rules_are_adopted(
     tmp_path, kafka_broker, postgres_server, etcd_server
 ):
-    """Rules 11 refund all of a cancelled event for any percentage, whichever release owns the partition. The
-    audit replays the decisions of both."""
     cluster = Cluster(tmp_path, kafka_broker, postgres_server, etcd_server, "mixed_rules")
     released = release_environment(RELEASES["0.8.0"], tmp_path)
     code, _, err = await cluster.run(

@@ -1,6 +1,8 @@
-"""Money stories run concurrently on a cluster whose processes are killed.
+"""Tests that the accounts stay correct on a cluster whose processes are killed at random.
 
-A story is a seeded sequence of orders, payments and refunds that is checked against accounting invariants.
+A story is a sequence of orders, payments and refunds that is checked against accounting invariants. Its seed
+determines the event's setup. For each kind of `Moment`, `gaps` gives the minimum and maximum number of
+occurrences between two kills.
 """
 
 import asyncio
@@ -18,6 +20,9 @@ RANDOM_SEEDS = range(101, 121)
 
 
 def step(action, *choices):
+    """Return a step whose `choices` replace, in order, the action's random choices (order, ticket, yes/no
+    options).
+    """
     return Step(action, tuple(map(str, choices)))
 
 
@@ -51,17 +56,20 @@ SCRIPTS = {
         step("cancel", False, "Ada, at date 1,"),
     ],
 }
-"""Steps by the seed of their setup. They avoid what is checked only after a minute: the invoice of a changed
-booking, and an online payment of which a cancellation refunds nothing."""
+"""Fixed steps by seed.
+
+They avoid two cases that take a minute to check: the invoice of a changed booking, and a cancellation that
+refunds nothing of an online payment.
+"""
 
 
 async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
     """Play each seed's steps (random ones for None), then check the invariants and the audit."""
 
     async def play_one(seed):
-        return await play(await stage.transport(f"story{seed}"), seed, scripts[seed])
+        return await play(await shared_cluster.transport(f"story{seed}"), seed, scripts[seed])
 
-    async with open_shared_cluster(cluster, killer) as stage:
+    async with open_shared_cluster(cluster, killer) as shared_cluster:
         stories = await asyncio.gather(*map(play_one, scripts))
     record_property("processes killed in stories", killer.kills.total())
     broken = [f"{story}\n  {story.steps}" for story in stories if story.violations]

@@ -1,6 +1,8 @@
-"""Races, long outages and a restore on a cluster with two processes of each service, while people pay.
+"""Tests payments during races, long outages and a restore, on a cluster with two processes of each service.
 
-`make test-outages` runs them with three of each engine.
+`double` is a fake Stripe. A ticket costs 2000 cents, of which a cancellation refunds 1600. A course is a
+series of dates sold together: four dates cost 8000 and refund 6400. An order has one secret link per date.
+`make test-outages` runs these tests with three nodes each of Kafka, PostgreSQL and etcd.
 """
 
 import asyncio
@@ -248,12 +250,12 @@ async def test_each_payment_fault_fires_an_alert_within_five_minutes(selling, ke
         path = f"{url}/v1/registrations/{course[0]}/dates/cancel"
         assert httpx2.post(path, timeout=75, trust_env=False).status_code == 503
 
-    with closing(FaultInjectingShop(url, key, selling.double)) as troubled:
-        troubled.sell_normally()
+    with closing(FaultInjectingShop(url, key, selling.double)) as faulty_shop:
+        faulty_shop.sell_normally()
         assert not any(map(prometheus.query, ALERTS.values()))
         try:
             record_property(
-                "alerts after s", seconds_until_alerts(prometheus, troubled.provoke_all(stall_a_job))
+                "alerts after s", seconds_until_alerts(prometheus, faulty_shop.provoke_all(stall_a_job))
             )
             _, top = await selling.veltrix("top", "--interval", "1")
             assert "Stripe does not answer" in str(top["problems"])
@@ -263,7 +265,7 @@ async def test_each_payment_fault_fires_an_alert_within_five_minutes(selling, ke
             assert "the provider does not answer" in str(doctor)
             assert "stalled work of" in str(doctor)
         finally:
-            troubled.recover()
+            faulty_shop.recover()
             await selling.on(cluster.restart, Kind.PROCESSING)
     await shop.until_all("cancelled", course)
 

@@ -1,4 +1,7 @@
-"""Prometheus monitors a local cluster: dashboard queries return data under load, and faults raise alerts."""
+"""Tests that a real Prometheus answers the dashboard queries under load, and raises alerts on faults.
+
+The `console` fixture runs `veltrix cluster` commands for a local cluster.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Distributed tracing and the `top`, `trace` and `doctor` commands on a small real cluster."""
+"""Tests distributed tracing and the `top`, `trace` and `doctor` commands on a small real cluster.
+
+The `console` fixture runs `veltrix cluster` commands. In the doctor's JSON, `looks` are the checks, `said` is
+a check's message, and the states "well", "poor" and "ill" mean OK, warning and failed.
+"""
 
 from __future__ import annotations
 
@@ -92,7 +96,7 @@ def test_tools_trace_a_registration_and_report_killed_processes(
         assert path["trace_id"] == trace_id
         steps.clear()
         steps.update({step["step"]: step["at_ms"] for step in path["steps"]})
-        return "sent" in steps and "published" in steps  # the relay reports once a second
+        return "sent" in steps and "published" in steps  # publication is recorded once a second
 
     until(is_sent_and_published, lambda: f"only {', '.join(steps)}")
     assert list(steps) == ["asked", "appended", "decided", "published", "planned", "sending", "sent"]

@@ -1,4 +1,8 @@
-"""Pages while a real PostgreSQL server is dead or frozen."""
+"""Tests that visitors can still order while a cluster's PostgreSQL is killed or paused.
+
+Event pages come from a cache that is filled in the background. Orders wait in Kafka, and the visitor sees a
+waiting page (`/d/…`) until the database is back. The `console` fixture runs `veltrix cluster` commands.
+"""
 
 from __future__ import annotations
 
@@ -71,18 +75,18 @@ async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_to
     faults = {"dead": (cluster.kill, cluster.start), "frozen": (cluster.pause, cluster.resume)}
     async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=90) as client:
         other_event = await open_event(url, key)
-        for name, (begin, end) in faults.items():
+        for name, (start_outage, end_outage) in faults.items():
             event = await open_event(url, key, name)
-            earlier = await ticket_page(client, await order(client, other_event, f"before-{name}"))
-            await asyncio.sleep(5 * limits.PRELOAD_PAUSE_S)  # asking for the event would load it
-            begin(postgres)
+            earlier_order_path = await ticket_page(client, await order(client, other_event, f"before-{name}"))
+            await asyncio.sleep(5 * limits.PRELOAD_PAUSE_S)  # polling would itself fill the cache
+            start_outage(postgres)
             assert f"/e/acme/{name}" in (await client.get("/e/acme")).text
-            queue = await order(client, event, name)
-            assert queue.startswith("/d/")
-            assert "veltrix-waiting" in (await client.get(earlier)).headers
+            waiting_path = await order(client, event, name)
+            assert waiting_path.startswith("/d/")
+            assert "veltrix-waiting" in (await client.get(earlier_order_path)).headers
             fields = {"key": new_idempotency_key(), "sure": "yes"}
-            cancellation = asyncio.create_task(client.post(f"{earlier}/cancel", data=fields))
-            assert (await client.get(queue)).status_code == 200
-            end(postgres)
-            await ticket_page(client, queue)
+            cancellation = asyncio.create_task(client.post(f"{earlier_order_path}/cancel", data=fields))
+            assert (await client.get(waiting_path)).status_code == 200
+            end_outage(postgres)
+            await ticket_page(client, waiting_path)
             assert (await cancellation).headers["location"].endswith("done=cancel")

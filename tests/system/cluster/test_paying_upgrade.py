@@ -1,5 +1,9 @@
-"""Payments continue while a cluster with a pinned rules version is upgraded, rolled back and upgraded
+"""Tests that payments continue while a cluster is upgraded from an earlier release, rolled back and upgraded
 again.
+
+The version of the business rules stays pinned to the old release's until the end, which keeps the rollback
+possible. Simulated customers pay at a fake Stripe throughout. Amounts are in cents. A process's `watch`
+attribute is its base URL.
 """
 
 import asyncio
@@ -35,7 +39,10 @@ TERMS = {
 
 @dataclass
 class Purchase:
-    """Two tickets, paid by card. `cancelled` of them were cancelled since, for half of their price."""
+    """An order of two tickets, paid by card.
+
+    `cancelled` counts tickets, and `failed` lists failed refund amounts.
+    """
 
     id: str
     link: str
@@ -107,7 +114,7 @@ class Shop:
             session,
         )
         self.purchases.append(purchase)
-        self.uncancelled += [purchase, purchase]
+        self.uncancelled += [purchase, purchase]  # once per ticket
 
     async def cancel(self):
         """Cancel the oldest remaining ticket, whose payment was often recorded by the other release."""
@@ -238,7 +245,7 @@ def stripe():
     double.close()
 
 
-@pytest.mark.alike
+@pytest.mark.alike  # only the first case runs without --full
 @pytest.mark.parametrize(("release", "pinned"), [("0.9.0", 12), ("0.8.0", 11), ("0.7.0", 10)])
 @pytest.mark.timeout(900)
 async def test_people_pay_during_an_upgrade_and_a_rollback(

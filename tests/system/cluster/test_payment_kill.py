@@ -1,4 +1,9 @@
-"""A payment and its refund survive kill -9 of each process that has a part in them, at each step."""
+"""Tests that a payment and its refund survive kill -9 of a cluster's processes at each step.
+
+A process is killed just before or after the fake Stripe (`double`) handles a chosen request. The base class
+`Buyer` performs the purchase and the refund, retrying until they succeed. A process's `watch` attribute is
+its base URL.
+"""
 
 from __future__ import annotations
 

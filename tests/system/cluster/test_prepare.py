@@ -1,4 +1,6 @@
-"""Tests of `veltrix cluster prepare`."""
+"""Tests how `veltrix cluster prepare`, which sets up a cluster's stores, reads the passwords of PostgreSQL
+roles.
+"""
 
 import json
 

@@ -1,6 +1,9 @@
-"""Short rehearsals (fault injection under load) on a small cluster, and the diagnosis of two Kafka outages.
+"""Runs short rehearsals (fault injection under load) on a small cluster, and tests the diagnosis of two Kafka
+outages.
 
-`make rehearse` runs all faults at full length.
+`hold_share` scales a fault's duration, and `result.kept` means that no guarantee was violated. In the JSON of
+`veltrix doctor`, `looks` are the checks and "ill" means failed. `make rehearse` runs all faults at full
+length.
 """
 
 from __future__ import annotations

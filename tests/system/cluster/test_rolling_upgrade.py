@@ -1,4 +1,8 @@
-"""A cluster is upgraded from an earlier release without downtime, while people register."""
+"""Tests that a cluster is upgraded from an earlier release without downtime, one process at a time, while
+people register.
+
+A process's `watch` attribute is its base URL.
+"""
 
 import asyncio
 from uuid import uuid4
@@ -57,7 +61,7 @@ class Crowd:
         await until(lambda: len(self.registered) >= target, "more registrations")
 
 
-@pytest.mark.alike
+@pytest.mark.alike  # only the first case runs without --full
 @pytest.mark.timeout(900)
 async def test_people_register_during_an_upgrade(
     tmp_path, released, kafka_broker, postgres_server, etcd_server
@@ -68,6 +72,7 @@ async def test_people_register_during_an_upgrade(
         tmp_path, kafka_broker, postgres_server, etcd_server, f"upgrade_{tmp_path.name[-8:].lower()}"
     )
     superuser = {"VELTRIX_POSTGRES_USER": cluster.superuser}
+    # Earlier releases lack this command, and exit with a usage error.
     assert (await cluster.run("vault", "scrub", "--help", **released))[0] == 2, "expected an earlier release"
     code, _, err = await cluster.run("cluster", "prepare", **superuser, **released)
     assert code == 0, err
@@ -104,6 +109,7 @@ async def test_people_register_during_an_upgrade(
         assert all(registration in response.text for registration in crowd.registered.values())
         await until(lambda: cluster.mails() == len(crowd.registered), "a mail for everybody")
         await assert_audit_passes(cluster, len(crowd.registered))
+        # With an empty etcd, the old setting can only come from its copy in PostgreSQL.
         empty_etcd = {"VELTRIX_ETCD_PREFIX": f"/{uuid4().hex}"}
         assert (
             "batch_max=77"

@@ -1,4 +1,9 @@
-"""The services as separate processes (`veltrix run`) on real Kafka, PostgreSQL and etcd."""
+"""Tests the services as separate processes (`veltrix run`) on real Kafka, PostgreSQL and etcd.
+
+Registration serves HTTP and appends commands to the log, processing decides them, notification sends notices
+(mails and webhooks), and the ticker handles deadlines. The audit checks that replaying the log reproduces the
+database. A process's `watch` attribute is its base URL.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +87,7 @@ async def test_each_service_can_stop_while_the_others_continue(cluster):
     await cluster.start("notification")
     await until(lambda: cluster.mails() == 60, "60 mails")
     assert [await process.end() for process in (registration, second, ticker)] == [0, 0, 0]
-    await assert_audit_passes(cluster, 62)
+    await assert_audit_passes(cluster, commands=62)  # create, open and 60 registrations
 
 
 async def test_notices_are_resent_after_workers_are_killed_before_acknowledgement(cluster):
@@ -142,7 +147,7 @@ async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
         assert fetched.json()["status"] == "closed"
     (late,) = await register(api_a.watch, event, [2])
     assert late.status_code == 409, late.text
-    await assert_audit_passes(cluster, 5)
+    await assert_audit_passes(cluster, commands=5)  # create, open, close and two registrations
 
 
 async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(cluster):
@@ -180,7 +185,9 @@ async def test_cluster_setting_reaches_every_process_within_two_seconds(cluster)
 
 
 async def test_doctor_suggests_raising_the_epoch_after_etcd_is_replaced(cluster):
-    """The ledger has higher ownership terms than a new etcd issues, so no process can own a partition."""
+    """The database has seen higher fencing tokens than a new etcd issues, so no process can own a
+    partition.
+    """
     code, out, err = await cluster.run("cluster", "epoch", "raise", "--to", "3")
     assert code == 0, out + err
     (processing,) = await cluster.start("processing")

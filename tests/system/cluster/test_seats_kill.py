@@ -1,4 +1,8 @@
-"""A sale of reserved seats survives kill -9 of the processes of a cluster."""
+"""Tests that a sale of reserved seats survives kill -9 of a cluster's processes.
+
+150 parties of two fill a hall of 15 rows with 20 seats each. In the API and the database (the ledger), `spot`
+is the reserved seat and `seat` is a ticket. A process's `watch` attribute is its base URL.
+"""
 
 import asyncio
 import signal

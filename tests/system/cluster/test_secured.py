@@ -1,4 +1,6 @@
-"""The local `ha` cluster, which has the logins and permissions of production."""
+"""Tests the services' permissions on the local high-availability cluster, which has the logins of
+production.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -19,7 +21,9 @@ from veltrix.ports.errors import PortError
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 async def test_service_has_only_its_own_permissions(console, engine_tools):
-    """Notification can neither append a command, nor change Patroni's keys, nor log in as another role."""
+    """The notification service cannot write Kafka's command topic or Patroni's etcd keys, or use another
+    database role.
+    """
     cluster, _ = LocalCluster.create(console.directory, engine_tools, Profile.HA, services=1)
     await asyncio.to_thread(cluster.up)
     config = load(cluster.directory / "notification-1/veltrix.toml", environ={}).config
@@ -38,10 +42,10 @@ async def test_service_has_only_its_own_permissions(console, engine_tools):
     finally:
         await etcd.close()
 
-    own = replace(postgres_settings(config, "test", ""), connect_timeout_s=30)
-    for wrong, reason in (
-        (replace(own, user="veltrix_processing"), "password authentication failed"),
-        (replace(own, tls="disable"), "no encryption"),
+    own_login = replace(postgres_settings(config, "test", ""), connect_timeout_s=30)
+    for invalid_login, reason in (
+        (replace(own_login, user="veltrix_processing"), "password authentication failed"),
+        (replace(own_login, tls="disable"), "no encryption"),
     ):
         with pytest.raises(PortError, match=reason):
-            await find_primary(wrong, "test", wrong.addresses())
+            await find_primary(invalid_login, "test", invalid_login.addresses())

@@ -1,4 +1,9 @@
-"""The `veltrix cluster` commands on a local cluster with one node per engine."""
+"""Tests the `veltrix cluster` commands on a local cluster with one node of each engine (etcd, Kafka,
+PostgreSQL).
+
+The `console` fixture runs the commands. `status` exits with code 1 here, because the Veltrix services are not
+started.
+"""
 
 from __future__ import annotations
 
@@ -33,10 +38,10 @@ def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Con
     assert {process["name"]: process["pid"] for process in second_up["processes"]} == pids
 
     assert console.run_json("pause", "etcd-1") == {"paused": ["etcd-1"]}
-    assert console.states(1)["etcd-1"] == "paused"
+    assert console.states(code=1)["etcd-1"] == "paused"
     console.run_json("resume", "etcd-1")
     assert console.run_json("kill", "kafka-1", "postgres") == {"killed": ["kafka-1", "postgres-1"]}
-    states = console.states(1)
+    states = console.states(code=1)
     assert (states["etcd-1"], states["kafka-1"], states["postgres-1"]) == ("ready", "dead", "dead")
     assert console.run_json("pause", "etcd", "kafka") == {"paused": ["etcd-1"]}  # dead processes are skipped
     assert console.run_json("resume", "all") == {"resumed": ["etcd-1"]}
@@ -44,7 +49,7 @@ def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Con
         dead = console.run(fault, "kafka-1")
         assert (dead.returncode, "kafka-1 is not running" in dead.stderr) == (3, True), dead.stderr
     console.run_json("restart", "kafka-1", "postgres-1")
-    assert all(state == "ready" for name, state in console.states(1).items() if name in ENGINES)
+    assert all(state == "ready" for name, state in console.states(code=1).items() if name in ENGINES)
 
     unknown = console.run("kill", "kafka-7")
     assert unknown.returncode == 2
@@ -55,7 +60,7 @@ def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Con
 
     before_s = time.time()
     assert console.run_json("down")["down"]
-    assert set(console.states(1).values()) == {"down"}
+    assert set(console.states(code=1).values()) == {"down"}
     assert not [name for name in ENGINES if is_running(pids[name], before_s)]
 
 

@@ -1,4 +1,9 @@
-"""Runs the commands of docs/operators/cluster.md verbatim on three machines with Debian and systemd."""
+"""Runs the commands of docs/operators/cluster.md verbatim on three machines with Debian and systemd, while
+people buy tickets.
+
+`site.follow` runs the commands under the given headings of that guide. `on_one` and `on_all` run a shell
+command on one or all of the machines.
+"""
 
 import asyncio
 import json
@@ -134,6 +139,8 @@ async def assert_backup_is_encrypted(site):
 
 
 async def replace_the_primarys_machine(site, sale):
+    """Make the third machine PostgreSQL's primary, then destroy and replace it during the sale."""
+
     async def new_broker_leads():
         return "3" in (await site.shell(LEADING_BROKERS)).split()
 

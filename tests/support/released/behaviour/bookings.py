@@ -1,4 +1,6 @@
-"""An upgrade scenario: bookings of several dates begin on one version and finish on the next."""
+"""An upgrade scenario: bookings of both dates of a weekly series begin on one version and finish on the
+next.
+"""
 
 import re
 from html import unescape
@@ -16,6 +18,7 @@ def begin_bookings(site: Site) -> None:
     ]
     path, forms = f"/e/{ORGANIZER}/{series}/dates", {}
     for name, payment in ("Ada", "online"), ("Bob", "at_door"):
+        # The query selects all dates, and two tickets of the type "std".
         page = site.fetch("GET", f"{path}?all=1&n.std=2").text
         hidden = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page)
         forms[name] = (

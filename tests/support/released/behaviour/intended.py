@@ -1,4 +1,7 @@
-"""What this version does differently from the last release, on purpose. Empty the list after a release."""
+"""The intended API differences from the last release, which the release comparison (`comparison.py`) accepts.
+
+Empty the list after a release.
+"""
 
 from tests.support.released.stored import Corrected
 

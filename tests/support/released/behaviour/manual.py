@@ -13,7 +13,9 @@ from tests.support.docs import pages
 from tests.support.released.behaviour.site import Site
 
 PRELUDE = 'set -eu\ncurl() { command curl "$@" --max-time 600; }\nsleep() { exit 1; }\n'
-"""A response comes only after all background work, so it may be slow, and no example has to poll."""
+"""Shell setup. Responses wait for all background work, so curl needs a long timeout and polling is an
+error.
+"""
 _OTHER_HOST = re.compile(r"https?://(?!127\.)\d")
 """Examples with the address of another machine are left out, in case a version fails to refuse it."""
 
@@ -41,7 +43,7 @@ def follow(page: Path, site: Site) -> None:
 
 
 class _Relay(BaseHTTPRequestHandler):
-    """Passes one request to the site."""
+    """Forwards one HTTP request to the platform under test."""
 
     server: Site
 

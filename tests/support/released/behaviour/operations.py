@@ -1,4 +1,8 @@
-"""Sends valid and invalid requests to every operation in a release's OpenAPI description."""
+"""A scenario for comparing releases: sends valid and invalid requests to every operation in the OpenAPI
+description.
+
+It needs no assertions, because `Site` records the responses for the comparison.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ LEFT_OUT = {"/v1/measurement": "starts a load test", "/v1/events/{event}/plan": 
 
 
 def prepare(site: Site) -> None:
-    """Create something for the common path parameters, and note this version's operations."""
+    """Create objects for the common path parameters, and save this version's list of operations."""
     event = shop.open_event(site)
     order = shop.register(site, event, "Ada", "std", "vip", payment="transfer", invoice=shop.COMPANY)
     shop.pay_by_bank(site, event, order, 110)
@@ -37,7 +41,7 @@ def prepare(site: Site) -> None:
 
 
 def probe(site: Site) -> None:
-    """Read everything, and then make one or two mistakes in each request, which shows the order of checks."""
+    """Call every operation, GETs first. Requests with several errors reveal the order of validation."""
     notes = site.memory.notes
     for method, template, has_body in sorted(
         notes["operations"], key=lambda operation: operation[0] != "GET"

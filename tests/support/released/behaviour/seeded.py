@@ -52,6 +52,8 @@ def parts_of(seed: int) -> list[Callable[[Site], None]]:
 
 @dataclass
 class Sale:
+    """A random sequence of orders and order changes for one event of the given kind."""
+
     random: Random
     kind: str
     event: str = ""

@@ -1,6 +1,7 @@
 """The API scenarios (stories) that compare two releases.
 
-If a story has two parts, the platform is upgraded between them.
+They need no assertions, because `Site` records every response for the comparison. If a story has two parts,
+the platform is upgraded between them.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ Part = Callable[[Site], None]
 
 
 def one_address(site: Site) -> None:
-    """An office registers people one by one, with and without a key."""
+    """Register ten times with one e-mail address: twice with an API key, then anonymously."""
     event = shop.open_event(site)
     for public in [False] * 2 + [True] * 8:
         shop.register(site, event, "Office", "free", public=public)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 STEP_S = 600
-"""Each change begins at a multiple of this time, and instants are compared to the same precision."""
+"""Write requests are aligned to this interval of virtual time, and timestamps are rounded down to it."""
 
 _NUMBERED = re.compile(r"(?<![a-z])(evt|reg)_[0-9a-f]{8,}")
 _MASKS = {

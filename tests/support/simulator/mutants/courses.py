@@ -1,6 +1,8 @@
-"""Deliberate bugs in approvals, invitations, event days, guests, join links and the limit on unpaid tickets.
+"""Deliberate bugs (mutants) in approvals, invitations, event days, guests, join links and the limit on unpaid
+tickets.
 
-Each has a name, the invariant it breaks, the simulator's expected error, and source patches.
+`make mutants` checks that the simulator detects each one. The arguments of `_mutant` are the bug's name, the
+invariant it breaks, a pattern for the expected error, and `Patch(module, old text, new text)` items.
 """
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch

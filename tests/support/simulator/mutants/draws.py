@@ -1,6 +1,8 @@
-"""Deliberate bugs in draws (ticket lotteries).
+"""Deliberate bugs (mutants) in draws, which the simulator must detect.
 
-Each has a name, the invariant it breaks, the simulator's expected error, and source patches.
+A draw is a verifiable ticket lottery, ordered by a fixed round of a public randomness beacon. The arguments
+of `_mutant` are the bug's name, the invariant it breaks, a pattern for the expected error, and `Patch(module,
+old text, new text)` items.
 """
 
 from tests.support.simulator.mutants.planting import Mutant, Patch

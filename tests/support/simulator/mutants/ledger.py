@@ -1,6 +1,10 @@
-"""Deliberate bugs in the ledger and its fencing of former partition owners.
+"""Deliberate bugs (mutants) in the ledger, the database of decided commands.
 
-Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+The simulator must detect each one.
+
+Each owner of a log partition has a higher "term" than the last, and the ledger rejects (fences) writes under
+older terms. A mutant has a name, the invariant it breaks, source patches, and a pattern for the expected
+error (`complaint`). See `Mutant` for the other options.
 """
 
 from tests.support.simulator.mutants.planting import Mutant, Patch

@@ -1,6 +1,9 @@
-"""Deliberate bugs that lose or duplicate notifications.
+"""Deliberate bugs (mutants) that lose or duplicate notifications. The simulator must detect each one.
 
-Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+The planner turns facts (domain events) into notices (queued messages), and stores its position in the
+"inbox". The dispatcher claims notices under a lease and sends them. A mutant has a name, the invariant it
+breaks, source patches, and a pattern for the expected error (`complaint`). See `Mutant` for the other
+options.
 """
 
 from tests.support.simulator.mutants.planting import Mutant, Patch

@@ -1,6 +1,9 @@
-"""Deliberate bugs in payments, invoices and passes.
+"""Deliberate bugs (mutants) in payments, invoices and multi-visit passes ("cards").
 
-Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+The simulator must detect each one.
+
+A mutant has a name, the invariant it breaks, source patches, and a pattern for the expected error
+(`complaint`). `features` selects the simulated workload.
 """
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch

@@ -1,6 +1,9 @@
-"""Deliberate bugs in committing decisions and publishing their facts.
+"""Deliberate bugs (mutants) in the processing service. The simulator must detect each one.
 
-Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+The processor commits decisions to the ledger (the database), the relay publishes the resulting facts (domain
+events), and the ticker appends commands when deadlines pass. A mutant has a name, the invariant it breaks,
+source patches, and a pattern for the expected error (`complaint`). An `equivalent` mutant is harmless for the
+stated reason, and must pass.
 """
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch

@@ -1,6 +1,7 @@
-"""Deliberate bugs in the registration service's responses and erasures.
+"""Deliberate bugs (mutants) in the registration service, which turns HTTP requests into commands in the log.
 
-Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+The simulator must detect each one. A mutant has a name, the invariant it breaks, source patches, and a
+pattern for the expected error (`complaint`). "Key" means the request's idempotency key.
 """
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch

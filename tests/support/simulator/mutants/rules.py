@@ -1,6 +1,8 @@
-"""Deliberate bugs in the domain rules, which the audit cannot detect because its replay repeats them.
+"""Deliberate bugs (mutants) in the business rules.
 
-Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+The audit replays the log with the same faulty rules, so only the simulator's own invariants can detect these
+bugs. A mutant has a name, the invariant it breaks, source patches, and a pattern for the expected error
+(`complaint`). See `Mutant` for the other options.
 """
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch

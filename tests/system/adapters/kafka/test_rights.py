@@ -1,4 +1,6 @@
-"""Tests that the Kafka clients need ACLs only for their topics."""
+"""Tests on a real broker that `KafkaFeed`, which publishes facts (domain events), needs no ACL for its
+consumer group.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +30,7 @@ FACT = FACTS[FactKind.PERSON_ERASED]
 async def test_feed_works_without_consumer_group_permissions_and_logs_no_warning(
     kafka_broker: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
+    """Allowing the group to another user denies it to everybody else."""
     settings = await create_test_topics(tmp_path, kafka_broker, client_id=f"topics-only-{tmp_path.name}")
     group = consumer(settings)["group.id"]
     only_others = AclBinding(

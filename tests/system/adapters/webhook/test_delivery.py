@@ -1,6 +1,8 @@
-"""Tests webhook delivery to unreliable receivers.
+"""Tests webhook delivery to unreliable HTTP receivers, with the queue in a real database (`stores`).
 
-A webhook may be duplicated only after an attempt whose outcome is unknown.
+`publish_three_registrations` causes five webhooks: two for creating and opening the event, and one per
+registration. `FlakyHandler` fails the first two attempts of each; `takes` says whether it processes them
+anyway. A webhook may be duplicated only after an attempt whose outcome is unknown.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ from collections import Counter
 
 import pytest
 
-from tests.support.webhook import receiver as acts
+from tests.support.webhook import receiver as behaviours
 from tests.support.webhook.delivering import delivering
 from tests.support.webhook.scenes import (
     FlakyHandler,
@@ -24,14 +26,14 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import NoticeStatus, Wanted
 from veltrix.ports.notification.settings import OnUnknown
 
-pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
+pytestmark = pytest.mark.timeout(300)  # a long timeout also schedules this slow file early
 REJECTIONS = [
-    acts.respond_with(500), acts.respond_with(404), acts.respond_with(307, location="/"),
-    acts.respond_with(429, retry_after="7"),
-    acts.respond_with(503, retry_after="Wed, 21 Oct 2099 07:28:00 GMT"),
+    behaviours.respond_with(500), behaviours.respond_with(404), behaviours.respond_with(307, location="/"),
+    behaviours.respond_with(429, retry_after="7"),
+    behaviours.respond_with(503, retry_after="Wed, 21 Oct 2099 07:28:00 GMT"),
 ]  # fmt: skip
-DISCONNECTS = [acts.reset, acts.close_after_body]
-ACCEPTING = [acts.truncated_response, acts.drip(status_line=False)]
+DISCONNECTS = [behaviours.reset, behaviours.close_after_body]
+ACCEPTING = [behaviours.truncated_response, behaviours.drip(status_line=False)]
 
 
 @pytest.mark.parametrize("behaviour", REJECTIONS)
@@ -54,7 +56,7 @@ async def test_disconnect_after_the_body_counts_as_unknown_and_is_retried(stores
         await harness.endpoint(receiver.url)
         await publish_three_registrations(harness)
         await assert_delivered(harness, receiver, flaky, 5)
-        assert await harness.count_unknown() == 10
+        assert await harness.count_unknown() == 10  # two failed attempts for each of five webhooks
 
 
 @pytest.mark.parametrize("behaviour", [*ACCEPTING, "endless"])
@@ -69,7 +71,7 @@ async def test_status_200_counts_as_accepted_whatever_the_body(stores, behaviour
 
 
 async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores):
-    async with fake_clock_receiver(acts.respond_with(410)) as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver(behaviours.respond_with(410)) as receiver, delivering(*stores) as harness:
         endpoint = await harness.endpoint(receiver.url, ordered=True)
         await publish_three_registrations(harness)
         statuses = Counter(delivery.status for delivery in await harness.until_finished(5))
@@ -77,7 +79,7 @@ async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores
         assert len(receiver.ids) == 1
         (target,) = await harness.notices.targets([endpoint.id])
         assert (target.state, target.why) == (TargetState.DISABLED, "answered 410")
-        receiver.behaviour = acts.accept
+        receiver.behaviour = behaviours.accept
         await harness.action(AdminActionKind.ENABLE, target=endpoint.id)
         await harness.action(AdminActionKind.REPLAY, wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})))
 
@@ -87,11 +89,11 @@ async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores
 
         await harness.until(delivered)
         assert len(set(receiver.ids)) == 5
-        assert len(receiver.ids) == 6, "the one that was answered 410 came again"
+        assert len(receiver.ids) == 6, "only the webhook that got status 410 is sent twice"
 
 
 async def test_hold_policy_retries_an_unknown_attempt_only_after_release(stores):
-    async with fake_clock_receiver(acts.reset) as receiver, delivering(*stores) as harness:
+    async with fake_clock_receiver(behaviours.reset) as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url, on_unknown=OnUnknown.HOLD, kinds=frozenset({"event.created"}))
         await harness.stage.event()
         await harness.stage.publish()
@@ -108,7 +110,7 @@ async def test_hold_policy_retries_an_unknown_attempt_only_after_release(stores)
 
         await harness.until(ten_days_have_passed)
         assert len(receiver.ids) == 1
-        receiver.behaviour = acts.accept
+        receiver.behaviour = behaviours.accept
         await harness.action(AdminActionKind.RELEASE, wanted=Wanted())
         (delivery,) = await harness.until_finished(1)
         assert delivery.status is NoticeStatus.ACCEPTED

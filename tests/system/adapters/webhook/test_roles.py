@@ -1,5 +1,7 @@
-"""Tests that the PostgreSQL roles of the registration and notification services have read-only access to
-each other's webhook tables.
+"""Tests that the services' PostgreSQL roles have read-only access to each other's webhook tables.
+
+The registration service owns the endpoints, and the notification service owns the notices (queued
+deliveries).
 """
 
 from __future__ import annotations

@@ -22,4 +22,4 @@ def test_files_created_by_root_get_the_data_directory_owner(tmp_path):
     created = [data / "access.db", data / "spool", data / "spool" / "mail"]
     assert {(path.stat().st_uid, path.stat().st_gid) for path in created} == {(12_345, 12_345)}
     assert outside.stat().st_uid == 0
-    hand_over(tmp_path / "missing")
+    hand_over(tmp_path / "missing")  # the ownership fix must tolerate a missing directory

@@ -1,4 +1,7 @@
-"""Tests argument validation of `veltrix cluster rehearse`."""
+"""Tests argument validation of `veltrix cluster rehearse`, which injects faults into a local cluster.
+
+A profile is the cluster's size: `small` or `ha` (highly available).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Tests the `veltrix simulate` commands."""
+"""Tests `veltrix simulate`, the deterministic fault simulator, in subprocesses.
+
+`explore` runs a number of seeds, `soak` runs seeds for a given time, `replay` repeats a seed or a scenario
+file, and `shrink` minimizes a failing run into such a file.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ def test_explore_reports_verdict_and_coverage_as_json(tmp_path):
     result = veltrix(tmp_path, "simulate", "explore", "--seeds", "2", "--seconds", "2", "--json")
     report = json.loads(result.stdout)
     assert (result.returncode, report["verdict"], report["seeds"], report["failed"]) == (0, "PASS", 2, [])
-    assert report["twice"] == 1
+    assert report["twice"] == 1  # one seed is run again to check determinism
     assert report["reached"]
     assert not report["reached"].keys() & set(report["missed"])
     assert report["simulated_s"] > 4
@@ -23,7 +27,7 @@ def test_replaying_a_seed_twice_prints_the_same_output(tmp_path):
     first, second = (veltrix(tmp_path, "simulate", "replay", "3", "--seconds", "2") for _ in range(2))
     assert first.returncode == 0
     assert "VERDICT PASS" in first.stdout
-    assert "nemesis" in first.stdout
+    assert "nemesis" in first.stdout  # the fault injector's trace lines
     assert "earlier lines" in first.stdout
     assert first.stdout == second.stdout
 

@@ -1,6 +1,8 @@
-"""Resource ownership through etcd while etcd members or owners are killed, paused or unreachable.
+"""Tests `EtcdCoordinator` on a real etcd cluster whose nodes or clients are killed, paused or unreachable.
 
-A grant is the ownership of one resource. Its term is a fencing token that rises with each new owner.
+The coordinator spreads resources, such as log partitions, evenly over the members of a group of processes. A
+grant is the ownership of one resource, under a lease of two seconds by default. Its term is a fencing token
+that rises with each new owner.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The etcd client with mutual TLS and user authentication."""
+"""Tests the etcd client against a real etcd with mutual TLS and user authentication.
+
+The tests exercise a connection by acquiring a grant (a distributed lock), whose term is a rising fencing
+token.
+"""
 
 from __future__ import annotations
 

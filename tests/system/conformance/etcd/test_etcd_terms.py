@@ -1,4 +1,8 @@
-"""Ownership terms (fencing tokens) when responses are lost, the event loop is busy, or etcd is replaced."""
+"""Tests `EtcdCoordinator` when responses are lost, the event loop is busy, or etcd is replaced.
+
+A grant is the exclusive ownership of a resource. Its term is a fencing token made of an epoch and an etcd
+revision. Revisions start again in a new etcd, so the operator must then raise the epoch.
+"""
 
 from __future__ import annotations
 
@@ -136,7 +140,7 @@ async def test_emptied_etcd_is_detected_and_repaired_by_raising_the_epoch(engine
     with etcd_cluster(engine_tools, 1) as cluster:
         client = await EtcdClient.open(EtcdSettings(cluster.endpoints))
         coordinator = await EtcdCoordinator.open(client, group="processing")
-        for number in range(20):
+        for number in range(20):  # raise the revision above what the new etcd will reach
             await coordinator.release(await coordinator.acquire(f"slot/{number}"))
         grant = await coordinator.acquire("partition/0")
         cluster.kill(0)

@@ -1,4 +1,6 @@
-"""gRPC writes nothing to the log, which has one JSON object in each line."""
+"""Tests that importing the etcd adapter silences gRPC's own messages, which would corrupt the JSON log on
+stderr.
+"""
 
 import os
 import subprocess

@@ -1,4 +1,8 @@
-"""Arbitrary records that other Kafka clients write to our topics must not block a partition's processing."""
+"""Tests that arbitrary records from other Kafka clients cannot block the processing service.
+
+The service reads commands from a topic, stores its decisions in the ledger (PostgreSQL), and publishes the
+resulting facts (domain events) to a second topic.
+"""
 
 from __future__ import annotations
 
@@ -156,8 +160,9 @@ async def pipeline(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> A
 
 @pytest.mark.parametrize("rules", [1, NEWEST_RULES])
 async def test_identifier_of_6000_letters_is_refused_without_blocking(pipeline: Pipeline, rules: int):
-    """Regression test: PostgreSQL cannot index such a value, which used to block the partition
-    permanently.
+    """PostgreSQL cannot index such a value, which once blocked the partition permanently.
+
+    The newest business rules refuse the command as malformed. Under version 1 it is quarantined (set aside).
     """
     event = await pipeline.open_event(
         "conf", pipeline.commands.envelope(AdoptRules(rules), actor=Actor.SYSTEM)
@@ -190,7 +195,7 @@ async def test_kafka_transaction_does_not_block_the_partition(pipeline: Pipeline
     await pipeline.wait_until_decided()
     pipeline.write(b"aborted", **transactional).abort_transaction(30)
     await pipeline.assert_still_processing()
-    assert (await pipeline.ledger.head(0)).next_offset == 7
+    assert (await pipeline.ledger.head(0)).next_offset == 7  # 2 records, 2 control records, 3 commands
 
 
 async def test_last_published_fact_is_found_behind_a_foreign_transaction(pipeline: Pipeline):

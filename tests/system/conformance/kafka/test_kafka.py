@@ -1,4 +1,9 @@
-"""Kafka-specific adapter behaviour: topic configuration, buffer limits, and replaced topics and clients."""
+"""Tests the Kafka adapters on a real broker: topic configuration, buffer limits, and replaced topics and
+clients.
+
+`KafkaLog` stores commands, `KafkaFeed` publishes facts (domain events), and `KafkaReplies` returns decisions
+to the waiting process. A slot is that process's partition of the reply topic.
+"""
 
 from __future__ import annotations
 
@@ -240,7 +245,7 @@ async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     first = appender._client
     appends = [asyncio.create_task(log.append(0, record)) for record in records(20)]
     for _ in range(3):
-        await asyncio.sleep(0)  # let them go out
+        await asyncio.sleep(0)  # let the appends reach the producer
     assert appender._lanes[0].in_flight
     inject_fatal_error(first.produce.__self__)  # type: ignore[attr-defined]  # a method of the client
     results = await asyncio.gather(*appends, return_exceptions=True)
@@ -342,7 +347,7 @@ async def test_replies_to_the_previous_holder_of_a_slot_are_ignored(kafka_broker
     finally:
         await sender.close()
         await later.close()
-    later.send(address, [reply(4)])
+    later.send(address, [reply(4)])  # sending after close must not raise
 
 
 async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(

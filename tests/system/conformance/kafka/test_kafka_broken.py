@@ -1,4 +1,6 @@
-"""The Kafka log with a broker that is killed or paused, and with TLS and SASL."""
+"""Tests `KafkaLog`, the command log's adapter, with a real broker that is killed or paused, and with TLS
+and SASL.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Tests interrupted uploads with the real Litestream 0.5.10 and a real SFTP server."""
+"""Tests that SQLite replication survives interrupted uploads, with the old Litestream 0.5.10 and a real SFTP
+server.
+
+That version can leave truncated files on the server. Litestream uploads transactions at level 0, compacts
+them into levels 1 and 2, and stores full copies at level `SNAPSHOT`. A session is one run of Litestream, with
+its own folder. A trial restore is the replicator's periodic check of the replica.
+"""
 
 import asyncio
 import sqlite3
@@ -56,7 +62,7 @@ def disconnect():
 
 
 class ReplicatedLog:
-    """A log, and its newest session on the server."""
+    """The local log database, with access to the files of its newest session on the server."""
 
     def __init__(self, directory, storage, network):
         self.log, self.storage, self.network = directory / "data" / LOG, storage, network
@@ -151,7 +157,9 @@ def server(tmp_path_factory):
 
 @pytest.fixture
 async def replica(server, tmp_path, monkeypatch):
-    """Snapshots and compactions happen only at a start, and only at levels without a file."""
+    """Yield a `ReplicatedLog` whose snapshots and compactions run only at startup, for levels without a
+    file.
+    """
     variables, network, port = server
     monkeypatch.setenv("PATH", path_with_old_litestream())
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
@@ -170,7 +178,10 @@ async def replica(server, tmp_path, monkeypatch):
 
 
 async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
-    """A snapshot therefore counts as pending from the start. A failed one is retried at the next start."""
+    """Because of this failure, the guard treats a snapshot as pending from startup.
+
+    The next start retries it.
+    """
     pending = []
 
     def restart_during_the_snapshot():

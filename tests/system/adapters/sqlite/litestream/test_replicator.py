@@ -1,4 +1,10 @@
-"""Tests replication of busy SQLite files with the real Litestream and shortened intervals."""
+"""Tests continuous backup of busy SQLite files to a directory, with the real Litestream and shortened
+intervals.
+
+Each run of Litestream is a session with its own folder, and the newest session owns the replica. A restore
+starts a new generation, whose sessions supersede all earlier ones. Litestream keeps transactions in `ltx/0`
+to `ltx/2`, and snapshots in `ltx/9`.
+"""
 
 import shutil
 import sqlite3
@@ -65,7 +71,10 @@ def files_with_key(directory, key):
 
 @both_versions
 def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
-    """A writer that hardly pauses sees its WAL restart many times, and the replica has every row."""
+    """Each WAL restart changes the salt in the WAL header.
+
+    The writer continues until it has seen 20 salts.
+    """
     wal, salts, deadline_s = tmp_path / "data/log.db-wal", set(), time.monotonic() + 120
     with closing(sqlite3.connect(tmp_path / "data/log.db", isolation_level=None)) as log:
         log.execute("PRAGMA wal_autocheckpoint = 0")
@@ -99,7 +108,7 @@ async def test_destroyed_key_is_in_no_local_or_replica_file_after_retention(repl
 
 
 async def test_other_data_does_not_replace_a_replica(replica, tmp_path):
-    """Another installation needs an empty destination, and is not fenced by this one."""
+    """A different installation is told to choose an empty destination, and does not count as superseded."""
     with replicating(replica) as first:
         await wait_until_caught_up(first)
     execute(replica, "CREATE TABLE identity AS SELECT 'another log'")
@@ -203,7 +212,10 @@ async def test_only_the_owner_expires_old_sessions_and_deleted_files(replica, tm
 
 
 async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tmp_path):
-    """The earlier copy has never replicated, and must not take over when its machine returns."""
+    """The earlier copy has never replicated, and must not take over when its machine returns.
+
+    5 and 7 are arbitrary timestamps up to which each copy was restored.
+    """
     with replicating(replica) as replicator:
         await wait_until_caught_up(replicator)
     earlier, later = (replica_in(shutil.copytree(replica.directory, tmp_path / name)) for name in "ab")
@@ -222,7 +234,9 @@ async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tm
 
 @pytest.mark.parametrize(("version", "is_accepted"), [("v0.5.25", True), ("0.5.12", False), ("0.6.0", False)])
 def test_later_patch_releases_of_litestream_are_accepted(tmp_path, monkeypatch, version, is_accepted):
-    """Releases between the two tested ones take their checkpoints in unknown ways."""
+    """Releases between 0.5.10 and the current one are refused, because their checkpoint behaviour is
+    untested.
+    """
     (tmp_path / "litestream").write_text(f"#!/bin/sh\necho {version}")
     (tmp_path / "litestream").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
