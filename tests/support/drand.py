@@ -38,6 +38,12 @@ def sign(round_number: int, private_key: Scalar = _PRIVATE_KEY) -> str:
 
 
 class Fault(Enum):
+    """A way in which the relay misbehaves.
+
+    `SILENT` never responds, `DRIPS` sends an endless slow body, and `FLOODS` sends an oversized one.
+    `OTHER_ROUND` and `OTHER_KEY` return a wrong signature.
+    """
+
     DOWN = auto()
     HANGS_UP = auto()
     SILENT = auto()

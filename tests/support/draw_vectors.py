@@ -1,6 +1,8 @@
-"""The test vectors of docs/api/draw-protocol.md, and variations with what a verifier must say about each.
+"""Test vectors for verifiers of a draw (a ticket lottery), parsed from docs/api/draw-protocol.md.
 
-The Python and the JavaScript implementation are both tested against them.
+A draw publishes a proof and a list of entries, and takes its randomness from a public beacon. `CASES` holds
+valid and tampered proofs with the verdict that both the Python and the JavaScript verifier must reach. A 2 or
+3 in a name is the protocol version; names without a number are for version 1.
 """
 
 from __future__ import annotations
@@ -23,6 +25,8 @@ _ROWS = [
 
 
 class Vector(NamedTuple):
+    """One row of the document's table of entries: the ids of an entry and its expected places in the draw."""
+
     registration: str
     entry: str
     short: str
@@ -43,6 +47,10 @@ def file_of(lines: list[str]) -> str:
 
 
 class Case(NamedTuple):
+    """A verifier's input, with the checks that must fail and the weaknesses (warnings) that it must
+    report.
+    """
+
     proof: dict
     lines: list[str]
     failures: list[str]
@@ -51,6 +59,7 @@ class Case(NamedTuple):
 
 
 def _case(failure: str = "", weakness: str = "", lines: list[str] = LINES, **changes: object) -> Case:
+    """Return a case whose proof has `changes`. `failure` and `weakness` are space-separated names."""
     return Case(PROOF | changes, lines, failure.split(), weakness.split())
 
 
@@ -103,6 +112,7 @@ def _results(old: str, new: str, original: str = RESULTS) -> dict:
 
 
 def _list(lines: list[str]) -> dict:
+    """Return proof fields that match a list with header lines, which are shorter than an entry's hash."""
     return _with_matching_list(lines) | {"entries": sum(len(line) >= 64 for line in lines)}
 
 

@@ -1,5 +1,7 @@
-"""Helpers that run a draw (a ticket lottery), through the platform's API or directly in a domain
-partition.
+"""Helpers that run a draw (a ticket lottery), through the platform's API or directly in a domain partition.
+
+People enter and verify their email address. At closing, the list of entries is frozen. The order of the
+winners then follows from a secret and, unless `beacon=False`, a future round of a public randomness beacon.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ class PlatformDraw:
     closes_ms: int
 
     async def request(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
-        """Send the form. Before closing, the entry is unverified."""
+        """Submit an entry without verifying its email address."""
         response = await self.platform.register(self.event, person(name, **overrides))
         assert response.status_code == 201, response.text
         return response.json()
@@ -53,7 +55,7 @@ class PlatformDraw:
         return await self.platform.public.post(path, json={"mail_code": await self.mail_code(entry)})
 
     async def enter(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
-        """Send the form, and confirm the address."""
+        """Submit an entry and verify its email address."""
         entry = await self.request(name, **overrides)
         verified = await self.verify(entry)
         assert verified.status_code == 200, verified.text
@@ -66,16 +68,17 @@ class PlatformDraw:
         return (await self.platform.ledger.event(self.event)).event
 
     async def fix_list(self) -> Event:
+        """Advance to the closing time, and wait until the list of entries is frozen."""
         self.advance_clock(self.closes_ms)
         return await self._until(lambda event: event.draw is not None)
 
     async def close(self) -> Event:
-        """Fix the list and the beacon's round, for which the draw then waits."""
+        """Close the draw, and wait until its list is published and its beacon round is chosen."""
         await self.fix_list()
         return await self._until(lambda event: not (event.draw.awaits_relay or event.draw.awaits_publication))
 
     async def make_beacon_overdue(self) -> Event:
-        """Close, and let the beacon fail until the organizer may give up on it."""
+        """Close the draw, take the beacon down, and advance until the organizer may draw without it."""
         event = await self.close()
         self.platform.beacon.is_down = True
         self.advance_clock(event.draw.give_up_from_ms)
@@ -102,7 +105,7 @@ class PlatformDraw:
 
 
 def draw_body(platform: Platform, **terms: Any) -> dict[str, Any]:
-    """The field `draw` of an event, for one that closes in ten minutes."""
+    """Return an event's `draw` field for a draw that closes in ten minutes."""
     return {"closes_at": rfc3339((platform.clock.now_ms() + OPEN_FOR_MS) // 1000 * 1000), **terms}
 
 
@@ -118,7 +121,7 @@ async def open_draw(
 
 
 def draw_spec(capacity: int = 3, *, beacon: bool = True, **changes: Any) -> EventSpec:
-    """An event whose draw has `SECRET`, and closes ten minutes after a partition's first instant."""
+    """Return an event specification whose draw commits to `SECRET` and closes ten minutes after `NOW_MS`."""
     commitment = protocol.commitment(SECRET, protocol.QUICKNET.chain_hash if beacon else None)
     draw = Draw(NOW_MS + OPEN_FOR_MS, beacon, commitment=commitment)
     return event_spec(capacity, **{"draw": draw, "waitlist": Waitlist(2), **changes})

@@ -78,10 +78,10 @@ class Running:
 
 
 def free_port() -> int:
-    """A TCP port that stays free until this process uses it, however late that is.
+    """Return a TCP port that no other test process will take while this process runs.
 
-    A UDP socket reserves the port against the other test processes. Its number differs, because a proxy
-    needs the same UDP port for HTTP/3.
+    A bound UDP socket serves as the reservation. It uses an offset port number, because a proxy needs the UDP
+    port with the same number for HTTP/3.
     """
     for port in random.SystemRandom().sample(PORTS, 100):
         reservation = socket.socket(type=socket.SOCK_DGRAM)
@@ -107,7 +107,7 @@ def _release_ports() -> None:
 def running(
     command: Sequence[str], log: Path, end: signal.Signals = signal.SIGKILL, account: Account | None = None
 ) -> Iterator[Running]:
-    """A process that ends with the block, and also with the thread that started it."""
+    """Run a process until the block exits or the thread that started it dies."""
     wrapper = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     if account is not None:
         wrapper = account.wrap_command(wrapper)  # switching users clears the parent-death signal
@@ -127,7 +127,7 @@ def running(
 
 
 def scratch() -> Path:
-    """Where tests make directories: in memory if that has room, because engines sync their files often."""
+    """Return the root for temporary directories: in memory if there is room, because engines fsync often."""
     memory = Path("/dev/shm")
     if os.access(memory, os.W_OK | os.X_OK) and shutil.disk_usage(memory).free >= SCRATCH_BYTES:
         return memory
@@ -136,7 +136,7 @@ def scratch() -> Path:
 
 @contextmanager
 def directory_for(engine: str) -> Iterator[Path]:
-    """A directory that other users can enter, unlike pytest's own."""
+    """Create a temporary directory that other system users can enter, unlike pytest's."""
     directory = Path(tempfile.mkdtemp(prefix=f"veltrix-test-{engine}-", dir=scratch()))
     directory.chmod(0o755)
     try:
@@ -155,7 +155,7 @@ def answers_http(url: str) -> bool:
 
 
 def unavailable(missing: EngineMissing | str) -> NoReturn:
-    """Skip what needs the engine, and say so at the end; or fail where engines are required."""
+    """Skip the test and report the missing engine in the summary, or fail if engines are required."""
     if REQUIRED:
         pytest.fail(f"VELTRIX_REQUIRE_ENGINES: {missing}", pytrace=False)
     pytest.skip(f"{_NOT_TESTED}{missing}")
@@ -182,12 +182,12 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 @pytest.fixture(scope="session")
 def engine_tools() -> Tools:
-    """Where the engines' programs are."""
+    """Return the locations of the engines' executables."""
     return Tools.here()
 
 
 def listens(host: str, port: int) -> bool:
-    """Whether something accepts connections there."""
+    """Return whether the address accepts TCP connections."""
     try:
         with socket.create_connection((host, port), timeout=1):
             return True

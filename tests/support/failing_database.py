@@ -1,4 +1,4 @@
-"""Makes all memory adapters that stand for PostgreSQL fail together, for both registration and processing."""
+"""Simulates a PostgreSQL outage by making all the in-memory stores that replace it fail together."""
 
 from __future__ import annotations
 

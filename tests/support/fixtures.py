@@ -1,4 +1,7 @@
-"""Fixtures that shorten the service's waits. A file asks for them with `pytest.mark.usefixtures`."""
+"""Fixtures that shorten the service's cache lifetimes and polling intervals.
+
+Use `pytest.mark.usefixtures`.
+"""
 
 import pytest
 
@@ -15,7 +18,7 @@ def nothing_is_cached(monkeypatch):
 
 @pytest.fixture
 def frequent_polls(monkeypatch):
-    """Look for work more often than a real platform."""
+    """Make the background workers poll for work every 10 ms."""
     for name in ("JOB_POLL_S", "ACTION_POLL_S", "NOTICE_POLL_S"):
         monkeypatch.setattr(limits, name, 0.01)
     monkeypatch.setattr(message_sending, "_PAUSE_MS", 10)

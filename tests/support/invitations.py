@@ -1,4 +1,4 @@
-"""An event whose organizer invites people, with a mailbox that keeps the invitations."""
+"""A harness for invitation tests: an event, its organizer's API calls, and an in-memory mailbox."""
 
 from __future__ import annotations
 
@@ -20,6 +20,8 @@ PAID = {"categories": [FREE | {"price": {"amount_minor": 6500, "currency": "EUR"
 
 
 class InvitingOrganizer(MessageHarness):
+    """An organizer who sends invitations to one event through the API."""
+
     def __init__(self, platform: Any, event: str) -> None:
         super().__init__(platform, event)
         self.base = f"/v1/events/{event}"
@@ -92,6 +94,7 @@ class InvitingOrganizer(MessageHarness):
         return await self.platform.public.post(f"/v1/invitations/{link}/decline")
 
     def invitations(self, to: str = "") -> list[Any]:
+        """Return the sent mails that contain an invitation link, for recipients that start with `to`."""
         mails = [
             parse_mail(mail.content) for mail in self.mailbox.sent.values() if mail.recipient.startswith(to)
         ]

@@ -1,4 +1,8 @@
-"""Helpers that build and audit the accounting journal on a fake ledger, which is a plain list of facts."""
+"""Helpers that build and audit the accounting journal on a fake ledger.
+
+The ledger stores facts (recorded state changes), from which the journal derives its rows: charges and money
+movements. The fake ledger is a plain list.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +29,14 @@ from veltrix.web.meters import NoMeters
 
 
 class FactList:
-    """The facts of one partition. `reads` counts those that were read."""
+    """A fake ledger with the facts of one partition (shard). `reads` counts the facts that were read."""
 
     def __init__(self, facts=(), partition=0):
         self.all, self.partition, self.reads = list(facts), partition, 0
 
     async def head(self, partition):
-        is_mine = partition == self.partition
-        return SimpleNamespace(partition=partition, next_seq=len(self.all) + 1) if is_mine else None
+        has_partition = partition == self.partition
+        return SimpleNamespace(partition=partition, next_seq=len(self.all) + 1) if has_partition else None
 
     async def facts(self, partition, after_seq, limit):
         page = self.all[after_seq : after_seq + limit] if partition == self.partition else []

@@ -15,8 +15,11 @@ _ARABIC = str.maketrans(string.ascii_letters, 2 * "ابتثجحخدذرزسشص�
 
 
 def translate(folder, language, translation_of):
-    """Start a language, and fill it in with Weblate's parser. `translation_of` gets the key, the English
-    text and the number of forms, and returns the forms or None."""
+    """Create a language's catalogue, fill it using Weblate's PO parser, and return its path.
+
+    `translation_of` takes the message key, the English text and the number of plural forms. It returns the
+    forms, or None to leave the message untranslated.
+    """
     path = create(folder, language)
     plural_count, store = read(path).num_plurals, pypo.pofile.parsestring(path.read_bytes())
     for unit in store.units[1:]:

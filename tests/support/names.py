@@ -1,4 +1,6 @@
-"""Examples of names that Python and JavaScript must compare alike."""
+"""Loads the examples with which tests check that the Python and JavaScript code match people's names
+alike.
+"""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from veltrix.domain import limits
 from veltrix.lab.simulator.loop import SimulatedLoop
 
 RESUMES_S = 30
-"""Work goes on within this time after an outage."""
+"""The time within which background work resumes after an outage."""
 _TEST_MAX_S = 1000 * 24 * 3600
 
 
@@ -39,7 +39,7 @@ async def simulated_platform(partitions=1, **changes):
     clock = VirtualClock(asyncio.get_running_loop())
     log = MemoryLog(partitions, clock=clock)
     async with running_platform(clock=clock, entropy=SeededEntropy(1), log=log, **changes) as platform:
-        await asyncio.sleep(2)  # the partitions adopt their rules
+        await asyncio.sleep(2)  # wait until the partitions have switched to the current rules version
         yield platform
 
 

@@ -26,7 +26,7 @@ AMOUNTS = [
     *((text, "EUR", "en", None) for text in ("1.250", "12 50", "10-20", "12 $", "USD: 12", "1e3", "25²", "")),
     *((text, "EUR", "en", None) for text in ("Price (CHF): 12", "12:50", "50 cent", "1.2.3", "12,505.505")),
 ]
-"""Text, currency, language, and the amount in minor units; None if it is refused."""
+"""Test cases of text, currency, language, and the expected amount in minor units, or None if invalid."""
 _INVISIBLE = "\u200b\u200e\u200f\u202a\u202c\u2060\u2066\ufeff\u00ad\ufe0f"
 _TYPOGRAPHIC = {" ": " \u00a0\u202f\u2009\u3000", "-": "-\u2010\u2011\u2013\u2014\u2212", "'": "'’ʼ"}
 _QUOTES = (("", ""), ('"', '"'), ("„", "“"), ("«\u00a0", "\u00a0»"), ("‘", "’"))
@@ -46,7 +46,7 @@ def decorated(random: Random, value: str, labels: tuple[str, ...] = ()) -> str:
 
 
 def grouped(random: Random, value: str) -> str:
-    """Return the value in groups, in capitals or small letters."""
+    """Return the value split into groups by a random separator, and sometimes in lower case."""
     size, separator = random.choice((2, 4, 5)), random.choice(("", " ", "-", "."))
     text = separator.join(value[start : start + size] for start in range(0, len(value), size))
     return random.choice((text, text.lower()))

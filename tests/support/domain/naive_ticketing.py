@@ -1,5 +1,8 @@
-"""Extends the reference model in `naive.py` to rules version 4: add-ons, access codes, guests and
-payments.
+"""Extends the reference model in `naive.py` to rules version 4: add-ons, access codes, guests and payments.
+
+The model is a simple, slow reimplementation of the domain rules, with which tests compare the real ones. Each
+handler returns the facts (state changes) of a command, or the set of reasons for refusing it. An item is a
+ticket or an add-on, and `needs` counts the seats required from each capacity pool.
 """
 
 from __future__ import annotations
@@ -77,7 +80,7 @@ def ahead(event: ModelEvent, waiter: Waiter) -> list[Waiter]:
 
 
 def lacks_shared_pool(event: ModelEvent, other: Waiter, needs: Counter[str]) -> bool:
-    """Whether a pool that both need has too few seats for the other one."""
+    """Return whether a pool in `needs` has too few free seats for the waitlist entry `other`."""
     return any(event.free(pool) < other.needs[pool] for pool in needs if other.needs[pool])
 
 
@@ -104,22 +107,26 @@ def price_to_confirm(registration: ModelRegistration) -> int:
 
 
 def addons_of(registration: ModelRegistration, ticket: ModelItem) -> list[str]:
-    """The add-ons that a ticket has or waits for."""
+    """Return the keys of the add-ons that a ticket has or waits for."""
     return [item.category for item in registration.active_items() if item.ticket == ticket.number]
 
 
 def clashes(event: ModelEvent, ticket: str, others: list[str], key: str) -> bool:
-    """Whether a ticket with these other add-ons cannot have this one."""
-    kinds = {kind.key: kind for kind in event.spec.categories}
-    kind = kinds.get(key)
-    if kind is None or kind.addon_to is None or (kind.addon_to and ticket not in kind.addon_to):
+    """Return whether the add-on `key` is forbidden for a ticket type that has the add-ons `others`."""
+    ticket_types = {addon_type.key: addon_type for addon_type in event.spec.categories}
+    ticket_type = ticket_types.get(key)
+    if (
+        ticket_type is None
+        or ticket_type.addon_to is None
+        or (ticket_type.addon_to and ticket not in ticket_type.addon_to)
+    ):
         return True
-    groups = {kinds[other].group for other in others} - {None}
-    return key in others or kind.group in groups or len(others) >= 10
+    groups = {ticket_types[other].group for other in others} - {None}
+    return key in others or ticket_type.group in groups or len(others) >= 10
 
 
 def codes_of(event: ModelEvent) -> dict[str, AccessCode]:
-    """All codes by name, also those of batches."""
+    """Return the event's access codes by name, including the single-use codes of batches."""
     codes = {code.hash: code for code in event.spec.access_codes}
     for batch in event.spec.code_batches:
         for number in range(batch.count):
@@ -128,19 +135,19 @@ def codes_of(event: ModelEvent) -> dict[str, AccessCode]:
 
 
 def covers(code: AccessCode, key: str) -> bool:
-    """Whether the code is for this category."""
+    """Return whether the code applies to the ticket type `key`."""
     return not code.categories or key in code.categories
 
 
 def unlocks(code: AccessCode, key: str) -> bool:
-    """Whether people with the code may have this category, if it needs one."""
+    """Return whether the code grants access to the locked ticket type `key`."""
     return key in code.categories or (not code.categories and code.locks)
 
 
 def locked(event: ModelEvent) -> set[str]:
-    """The categories that need a code."""
-    everything = {kind.key for kind in event.spec.categories}
-    return {key for code in codes_of(event).values() if code.locks for key in (code.categories or everything)}
+    """Return the keys of the ticket types that require an access code."""
+    all_keys = {ticket_type.key for ticket_type in event.spec.categories}
+    return {key for code in codes_of(event).values() if code.locks for key in (code.categories or all_keys)}
 
 
 def use_count(event: ModelEvent, name: str) -> int:
@@ -153,7 +160,7 @@ def use_count(event: ModelEvent, name: str) -> int:
 
 
 class NaiveTicketing(Naive):
-    """The model of a partition under version 4."""
+    """The reference model of a partition (a shard of events) under rules version 4."""
 
     sells_after_the_end = True
     """Before rules 13, buyers could still change their ticket type after the event."""
@@ -163,7 +170,7 @@ class NaiveTicketing(Naive):
     def _handlers(self) -> dict[type[commands.Command], Any]:
         return super()._handlers() | {commands.ChooseAddOn: self._choose, commands.RecordPayment: self._pay}
 
-    # -- the line --------------------------------------------------------------------------------
+    # -- waitlist --------------------------------------------------------------------------------
 
     def _next(self, event: ModelEvent, offering: bool) -> Waiter | None:
         if not promotes(event) or self.now >= event.ends_ms():
@@ -186,8 +193,8 @@ class NaiveTicketing(Naive):
             skipped: dict[tuple[tuple[str, int], ...], tuple[str, str, int, int]] = {}
             for other in ahead(event, waiter):
                 pool = min(pool for pool, count in other.needs.items() if event.free(pool) < count)
-                alike = tuple(sorted(other.needs.items()))
-                skipped.setdefault(alike, (other.registration.id, pool, other.needs[pool], event.free(pool)))
+                demand = tuple(sorted(other.needs.items()))
+                skipped.setdefault(demand, (other.registration.id, pool, other.needs[pool], event.free(pool)))
             registration, kind = waiter.registration, FactKind.REGISTRATION_PROMOTED
             if waiter.addon is None:
                 if self.promotes_with_addons:
@@ -305,8 +312,8 @@ class NaiveTicketing(Naive):
         for addon in body.addons or ():
             if addon.seat in range(len(tickets)):
                 tickets[addon.seat].add(addon.category)
-        closed = locked(event) if public else set()
-        needing = [wanted & closed for wanted in tickets if wanted & closed]
+        locked_types = locked(event) if public else set()
+        needing = [wanted & locked_types for wanted in tickets if wanted & locked_types]
         if public and any(code.locks and not code.categories for code in codes.values()):
             needing = tickets
         if body.access_code is None:
@@ -326,18 +333,20 @@ class NaiveTicketing(Naive):
         return reasons
 
     def _choice_refusals(self, event: ModelEvent, body: commands.Register) -> set[Refusal]:
-        kinds = {kind.key: kind for kind in event.spec.categories}
+        ticket_types = {kind.key: kind for kind in event.spec.categories}
         chosen: dict[int, list[str]] = {}
-        bad = any(key in kinds and kinds[key].addon_to is not None for key in body.categories)
+        has_invalid_addon = any(
+            key in ticket_types and ticket_types[key].addon_to is not None for key in body.categories
+        )
         for addon in body.addons or ():
             siblings = chosen.setdefault(addon.seat, [])
-            bad = (
-                bad
+            has_invalid_addon = (
+                has_invalid_addon
                 or addon.seat not in range(len(body.categories))
                 or clashes(event, body.categories[addon.seat], siblings, addon.category)
             )
             siblings.append(addon.category)
-        reasons = {Refusal.ADDON_NOT_ALLOWED} if bad else set()
+        reasons = {Refusal.ADDON_NOT_ALLOWED} if has_invalid_addon else set()
         terms = event.spec.payment
         if body.payment is not UNSET and (terms is None or not getattr(terms, body.payment.value)):
             reasons.add(Refusal.PAYMENT_REFUSED)
@@ -422,26 +431,26 @@ class NaiveTicketing(Naive):
             return "given"
         if waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
             return "full"
-        alike = [
+        competitors = [
             other
             for other in waiters(event)
             if other.addon and other.needs == needs and other.registration is not excluded
         ]
-        return "waiting" if len(alike) < waitlist.size else "full"
+        return "waiting" if len(competitors) < waitlist.size else "full"
 
     def _use_code(self, event: ModelEvent, registration: ModelRegistration) -> None:
-        """Count the code for each ticket that it is for, as often as it may be used."""
+        """Apply the access code to each ticket that it covers, until its uses run out."""
         name, registration.code = registration.code, None
         code = codes_of(event).get(name or "")
         if code is None or name is None:
             return
-        closed = locked(event)
+        locked_types = locked(event)
         parties = [
             [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
             for ticket in registration.tickets()
         ]
         parties = [party for party in parties if any(covers(code, item.category) for item in party)]
-        first = [party for party in parties if any(item.category in closed for item in party)]
+        first = [party for party in parties if any(item.category in locked_types for item in party)]
         parties = first + [party for party in parties if party not in first]
         remaining = len(parties) if code.uses is None else code.uses - use_count(event, name)
         for party in parties[:remaining]:
@@ -450,7 +459,7 @@ class NaiveTicketing(Naive):
                 if covers(code, item.category) and code.discount is not None:
                     item.price = code.discount.applied(item.price)
 
-    # -- what becomes of a registration ----------------------------------------------------------
+    # -- changes to a registration ----- ----------------------------------------------------------
 
     def _find_for_change(
         self, event: ModelEvent, envelope: Envelope, registration_id: str
@@ -470,7 +479,7 @@ class NaiveTicketing(Naive):
     def _find_item(
         self, registration: ModelRegistration, envelope: Envelope, number: int | None
     ) -> ModelItem | None:
-        """The active seat with that number, if the sender's link is for it."""
+        """Return the active item with this number, if the sender's link gives access to it."""
         for item in registration.active_items():
             if item.number == number and envelope.seat in (None, number, item.ticket):
                 return item
@@ -626,8 +635,10 @@ class NaiveTicketing(Naive):
         addons = addons_of(registration, ticket)
         if item is not ticket:
             return clashes(event, ticket.category, [other for other in addons if other != item.category], key)
-        kinds = {kind.key: kind for kind in event.spec.categories}
-        return kinds[key].addon_to is not None or any(clashes(event, key, [], addon) for addon in addons)
+        ticket_types = {kind.key: kind for kind in event.spec.categories}
+        return ticket_types[key].addon_to is not None or any(
+            clashes(event, key, [], addon) for addon in addons
+        )
 
     def _transfer(
         self, event: ModelEvent, envelope: Envelope, body: commands.Transfer, offset: int, new_id: str
@@ -879,7 +890,7 @@ class NaiveTicketing(Naive):
     def _can_reinstate(
         self, event: ModelEvent, registration: ModelRegistration, body: commands.RecordPayment
     ) -> bool:
-        """Whether money that came too late still buys the tickets."""
+        """Return whether a late payment can still confirm an expired registration."""
         tickets = registration.tickets()
         needs = event.pool_demand([item.category for item in tickets])
         uses = Counter(item.code for item in tickets)

@@ -1,4 +1,4 @@
-"""Commands of an online payment, for tests of the rules."""
+"""Helpers that submit the commands of an online payment to the in-memory `Partition` of domain tests."""
 
 from tests.support.domain.conference import submit_as_buyer
 from veltrix.domain import commands

@@ -42,7 +42,7 @@ SECOND_MS = 1_000
 
 
 def text(words: str) -> Text:
-    """A text in one language."""
+    """Return a translatable text that has only an English version."""
     return Text("en", {"en": words})
 
 
@@ -52,7 +52,7 @@ def category(key: str, *pools: str, **options: Any) -> TicketType:
 
 
 def event_spec(capacity: int = 10, **changes: Any) -> EventSpec:
-    """A small event: one pool `main` and one category `std`, unless the changes say otherwise."""
+    """Return an event specification with one pool `main` and one ticket type `std`, unless overridden."""
     spec = EventSpec(
         slug="conf",
         title=text("Conference"),
@@ -66,7 +66,7 @@ def event_spec(capacity: int = 10, **changes: Any) -> EventSpec:
 
 
 def with_capacity(spec: EventSpec, **capacities: int) -> EventSpec:
-    """The specification with other capacities of these pools."""
+    """Return a copy of the specification with new capacities for the named pools."""
     pools = tuple(PoolSpec(pool.key, capacities.get(pool.key, pool.capacity)) for pool in spec.pools)
     return replace(spec, pools=pools)
 
@@ -77,7 +77,7 @@ def dummy_payload(command: str, form_version: int = 1) -> EncryptedPayload:
 
 
 def under_rules(version: int = NEWEST_RULES) -> Partition:
-    """An empty partition under this rules version."""
+    """Return an empty partition that uses this version of the domain rules."""
     return Partition(PartitionState(0, rules_version=version))
 
 
@@ -92,6 +92,7 @@ class Partition:
     now_ms: int = NOW_MS
     log: list[tuple[Envelope, int]] = field(default_factory=list)
     asked: int = 0
+    """The number of envelopes created so far, which makes default keys and person names unique."""
 
     def envelope(
         self,
@@ -178,7 +179,6 @@ class Partition:
         return judgement.decision.subject
 
     def advance_time(self, seconds: float) -> None:
-        """Let time pass."""
         self.now_ms += round(seconds * SECOND_MS)
 
     def state_of(self, event: str) -> EventState:
@@ -197,7 +197,7 @@ class Partition:
         raise AssertionError(f"there is no registration {registration}")
 
     def statuses(self, event: str) -> list[str]:
-        """The statuses of an event's registrations in arrival order."""
+        """Return the statuses of an event's registrations in arrival order."""
         stored = [
             registration
             for registration in self.state_of(event).registrations.values()
@@ -210,5 +210,5 @@ class Partition:
 
 
 def kinds(judgement: Judgement) -> list[FactKind]:
-    """The kinds of a decision's facts, in order."""
+    """Return the kinds of the facts (state changes) that a decision produced, in order."""
     return [fact.kind for fact in judgement.facts]

@@ -42,12 +42,14 @@ CATEGORIES: dict[str, tuple[str, ...]] = {
     "all": ("main", "kitchen", "lounge"),
 }
 POOLS = ("main", "kitchen", "lounge")
+# An empty `addon_to` allows every ticket type. Add-ons in the same group exclude each other.
 ADDONS: dict[str, dict[str, Any]] = {
     "rust": {"pools": ("shop",), "addon_to": (), "group": "slot"},
     "cook": {"pools": ("shop", "kitchen"), "addon_to": (), "group": "slot"},
     "dinner": {"pools": ("lounge",), "addon_to": ("std", "veg")},
 }
 CODES = (AccessCode("code-1", "one", uses=2), AccessCode("code-2", "two", categories=("std", "veg")))
+# With `locks=False`, a code's ticket types remain available to people without the code.
 CODES_BY_CATEGORY = (
     AccessCode(
         "code-1", uses=3, categories=("vip", "rust"), discount=Discount(DiscountKind.PERCENT, value=5_000)
@@ -66,8 +68,8 @@ BATCH = CodeBatch(
     effect=AccessCode("", categories=("all",), discount=Discount(DiscountKind.PRICE, value=0)),
 )
 CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "code-9")
-ENDS_S = 9_187_200  # from a partition's first instant to the end of their events
-SOON_S = 9_072_000  # to the day before their events begin
+ENDS_S = 9_187_200  # from NOW_MS to the end of the generated events
+SOON_S = 9_072_000  # from NOW_MS to the day before they start
 PEOPLE = 12
 
 
@@ -105,7 +107,7 @@ def any_restriction(random: Random) -> dict[str, Any]:
 
 
 def any_codes(random: Random) -> dict[str, Any]:
-    """Codes for single categories, or for the whole event."""
+    """Return random access code settings: per ticket type, for the whole event, or none."""
     return random.choice(
         [
             {"codes_by_category": True},
@@ -118,7 +120,7 @@ def any_codes(random: Random) -> dict[str, Any]:
 
 
 def any_payment(random: Random) -> dict[str, Any]:
-    """Ways to pay, or holds without payment."""
+    """Return random payment terms. Only an event without payment may get hold settings."""
     transfer = BankTransfer("Conference Ltd", "DE02120300000000202051", random.randint(1, 3))
     terms = random.choice(
         [
@@ -132,10 +134,10 @@ def any_payment(random: Random) -> dict[str, Any]:
 
 
 def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
-    """The event with what version 4 has: add-ons, codes for single categories, payments."""
+    """Add the features of rules version 4 to an event: add-ons, codes per ticket type, and payments."""
     addons = [
-        replace(category(key, price_minor=random.choice([0, 200, 300])), **kind)
-        for key, kind in ADDONS.items()
+        replace(category(key, price_minor=random.choice([0, 200, 300])), **options)
+        for key, options in ADDONS.items()
     ]
     settings: dict[str, Any] = {} if spec.access_codes else any_codes(random)
     return replace(
@@ -151,7 +153,7 @@ def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
 
 
 def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
-    """A small event in which everything is scarce."""
+    """Return a random event for a rules version, with capacities so small that it soon sells out."""
     spec = _any_plain_spec(random, slug)
     if rules < VERSION_4:
         return spec
@@ -170,15 +172,15 @@ def with_approval(random: Random, spec: EventSpec) -> EventSpec:
 
 
 def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
-    """The event with a ticket whose price people choose, and perhaps one only for people with a code."""
-    chosen = {
+    """Let buyers choose the price of `std`, and sometimes require an access code for `vip`."""
+    overrides = {
         "std": {"minimum_minor": random.choice([0, 50])},
         "vip": {"needs_code": spec.codes_by_category and random.random() < 0.3},
     }
     return replace(
         spec,
         categories=tuple(
-            replace(ticket_type, **chosen.get(ticket_type.key, {})) for ticket_type in spec.categories
+            replace(ticket_type, **overrides.get(ticket_type.key, {})) for ticket_type in spec.categories
         ),
     )
 
@@ -325,6 +327,7 @@ def _plain_intent(name: str, random: Random) -> Intent:
 
 
 def _register_arguments(random: Random, *, oddly: bool) -> dict[str, Any]:
+    """Return arguments for `register`. With `oddly`, tickets and form version may be invalid."""
     known = [*CATEGORIES, "std", "std", "veg"]
     categories = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
     if oddly:

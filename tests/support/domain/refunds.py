@@ -1,4 +1,7 @@
-"""A paid conference with refund terms, for tests of the rules."""
+"""Helpers for domain tests of refunds: a conference with refund terms, and online payments for it.
+
+`partition` is the in-memory `Partition` that decides commands. Amounts are in minor units (cents).
+"""
 
 from tests.support.domain.conference import conference, registration_after
 from veltrix.domain import commands
@@ -8,7 +11,9 @@ from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.statement import statement_of
 
 STEPS = (RefundStep(30 * 24, percent=100), RefundStep(7 * 24, percent=50))
+"""The refund terms: hours before the event's start, and the percentage refunded until then."""
 DAY_S = 86_400
+# The ids of a first and a later payment.
 PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
@@ -49,6 +54,6 @@ def automatic_refunds(partition, registration):
 
 
 def held_money(partition, registration):
-    """Source, amount and reference of what the registration holds of each payment."""
+    """Return source, remaining amount and reference of each payment that the registration still holds."""
     lines = [line for line in statement(partition, registration).payments if line.held_minor]
     return [(line.payment.source, line.held_minor, line.payment.reference) for line in lines]

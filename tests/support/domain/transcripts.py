@@ -3,9 +3,9 @@
 A file holds paragraphs. Lines that begin with `#` are prose. A paragraph is a command, a line `----`, and
 its outcome. `pytest --regenerate` rewrites the outcomes. The commands are:
 
-    event main=2 waitlist=strict:3 holds=60     an open event; pools, then categories as std:main:15.00
+    event main=2 waitlist=strict:3 holds=60     an open event; pools, then ticket types as std=main:15.00
     register ann std std                        as the public; `by=organizer`, `code=…`, `key=…` may follow
-    confirm|release|cancel|extend|expire ann    `seat=2` for one seat, `s=60` for seconds, `hold=1`
+    confirm|release|cancel|extend|expire ann    `seat=2` for one ticket, `s=60` for seconds, `hold=1`
     move ann seat=1 to=vip                      transfer ann to=bob; check-in ann seat=1; undo ann seat=1
     set main=5 waitlist=skip:3 holds=none       a change of the event
     open|close|call-off|end|continue            wait 90; wait day=105
@@ -34,16 +34,16 @@ SWITCHES = {"one_per_email"}
 
 def run_transcript(path: Path) -> str:
     """Run a transcript's commands and return it with the actual outcomes."""
-    stage = TranscriptRunner()
-    written: list[str] = []
+    runner = TranscriptRunner()
+    paragraphs: list[str] = []
     for paragraph in path.read_text(encoding="utf-8").strip().split("\n\n"):
         command, separator, _ = paragraph.partition(f"\n{SEPARATOR}")
         if not separator:
-            written.append(command)
+            paragraphs.append(command)
             continue
         *prose, line = command.splitlines()
-        written.append("\n".join([*prose, line, SEPARATOR, *stage.play(line)]))
-    return "\n\n".join(written) + "\n"
+        paragraphs.append("\n".join([*prose, line, SEPARATOR, *runner.play(line)]))
+    return "\n\n".join(paragraphs) + "\n"
 
 
 class TranscriptRunner:
@@ -91,22 +91,24 @@ class TranscriptRunner:
 
     def _ask(self, verb: str, arguments: list[str], settings: dict[str, Any]) -> Judgement:
         name = arguments[0] if arguments else ""
-        system = verb in ("expire", "continue", "end", "remind", "adopt")
-        by = Actor.SYSTEM if system else Actor(settings.get("by", "registrant" if name else "organizer"))
+        is_system = verb in ("expire", "continue", "end", "remind", "adopt")
+        actor = (
+            Actor.SYSTEM if is_system else Actor(settings.get("by", "registrant" if name else "organizer"))
+        )
         registration = (
             self.partition.registration(self.registrations[name]) if name in self.registrations else None
         )
         if verb == "adopt":
-            return self.partition.submit(commands.AdoptRules(int(name)), actor=by)
+            return self.partition.submit(commands.AdoptRules(int(name)), actor=actor)
         body = self._body(verb, name, registration, settings)
         holder = None
         if (
             registration is not None
-            and by is Actor.REGISTRANT
+            and actor is Actor.REGISTRANT
             and not isinstance(body, commands.CheckIn | commands.ErasePerson)
         ):
             holder = int(settings.get("holder", registration.holder))
-        return self.partition.submit(body, self.event, actor=by, holder=holder)
+        return self.partition.submit(body, self.event, actor=actor, holder=holder)
 
     def _body(
         self, verb: str, name: str, registration: Registration | None, settings: dict[str, Any]
@@ -205,8 +207,8 @@ class TranscriptRunner:
     def _describe_pools(self) -> list[str]:
         state = self.partition.state_of(self.event)
         pools = [f"{key} {pool.taken}/{pool.capacity}" for key, pool in state.pools.items()]
-        line = sorted(entry for _, entries in state.waiting.lines() for entry in entries)
-        waiting = ", ".join(self._name(registration) for _, registration in line)
+        waitlist = sorted(entry for _, entries in state.waiting.lines() for entry in entries)
+        waiting = ", ".join(self._name(registration) for _, registration in waitlist)
         return [f"= {', '.join(pools)}" + (f"; waiting: {waiting}" if waiting else "")]
 
     def _name(self, registration: str) -> str:
@@ -223,7 +225,10 @@ class TranscriptRunner:
 
 
 def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
-    """The specification with these settings; a plain number is a pool's capacity, `a:b:price` a category."""
+    """Return the specification with a transcript's settings applied.
+
+    `main=2` sets a pool's capacity, and `std=main+kitchen:15.00` defines a ticket type with pools and price.
+    """
     changes: dict[str, Any] = {}
     pools = {pool.key: pool for pool in spec.pools}
     ticket_types = {item.key: item for item in spec.categories}
@@ -248,9 +253,9 @@ def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
         elif value.isdecimal():
             pools[key] = PoolSpec(key, int(value))
         else:
-            drawn, _, price = value.partition(":")
+            pool_keys, _, price = value.partition(":")
             minor = round(float(price or 0) * 100)
-            ticket_types[key] = category(key, *drawn.split("+"), price_minor=minor)
+            ticket_types[key] = category(key, *pool_keys.split("+"), price_minor=minor)
     if not ticket_types:
         ticket_types["std"] = category("std", *list(pools)[:1])
     return replace(spec, pools=tuple(pools.values()), categories=tuple(ticket_types.values()), **changes)

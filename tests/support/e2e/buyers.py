@@ -1,4 +1,7 @@
-"""Buyers who pay and get refunds while processes are killed."""
+"""A ticket buyer for crash tests, which pays and gets a refund while the server process is killed.
+
+The payment provider is a local Stripe test double, whose `notices` are its undelivered webhooks.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +18,7 @@ from tests.payment_doubles import stripe
 from tests.support.e2e.running import ServerProcess, key_of, person
 from veltrix.ports.payment_provider import RefundState
 
+# Kinds of provider requests, as HTTP method and path segment.
 CREATE_SESSION, CREATE_REFUND, GET_SESSION = ("POST", "sessions"), ("POST", "refunds"), ("GET", "sessions")
 PRICE_MINOR, REFUND_MINOR = 2_500, 1_000
 

@@ -17,6 +17,7 @@ class Course(NamedTuple):
     dates: list[dict[str, Any]]
     links: list[str]
     card: str
+    """The link token of the pass's order."""
 
 
 async def create_course(platform: ServerProcess, key: str) -> Course:
@@ -41,13 +42,15 @@ async def create_course(platform: ServerProcess, key: str) -> Course:
             "answers": {"begin": True},
         }
         path = f"/v1/events/{sale['event']}/registrations"
-        card = _checked_json(await http.post(path, json=order, headers={"idempotency-key": key_of(901)}))
-        paid = f"/v1/registrations/{card['registration']['id']}/payments"
-        _checked_json(await client.post(paid, json={"amount_minor": 3000}))
-        await _visit(http, card["link"], dates[0]["event"], 902)
+        visit_pass = _checked_json(
+            await http.post(path, json=order, headers={"idempotency-key": key_of(901)})
+        )
+        payments_path = f"/v1/registrations/{visit_pass['registration']['id']}/payments"
+        _checked_json(await client.post(payments_path, json={"amount_minor": 3000}))
+        await _visit(http, visit_pass["link"], dates[0]["event"], 902)
         series_now = _checked_json(await client.get(f"/v1/series/{series}"))
         dates = _checked_json(await client.get(f"/v1/series/{series}/dates"))["items"]
-    return Course(series_now, dates, [date["link"] for date in booking["dates"]], card["link"])
+    return Course(series_now, dates, [date["link"] for date in booking["dates"]], visit_pass["link"])
 
 
 async def assert_course_works(course: Course, client: httpx.AsyncClient, http: httpx.AsyncClient) -> None:
@@ -55,8 +58,8 @@ async def assert_course_works(course: Course, client: httpx.AsyncClient, http: h
     series = _checked_json(await client.get(f"/v1/series/{course.series['id']}"))
     assert {**series, "url": "", "calendar_url": ""} == {**course.series, "url": "", "calendar_url": ""}
     assert _checked_json(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
-    together = _checked_json(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
-    assert [date["link"] for date in together["dates"]] == course.links
+    booking = _checked_json(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
+    assert [date["link"] for date in booking["dates"]] == course.links
     await _visit(http, course.card, course.dates[2]["event"], 903)
     assert _checked_json(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
     path = f"/v1/registrations/{course.links[0]}/dates/cancel"
@@ -64,8 +67,8 @@ async def assert_course_works(course: Course, client: httpx.AsyncClient, http: h
     assert {date["status"] for date in cancelled["dates"]} == {"cancelled"}
 
 
-async def _visit(http: httpx.AsyncClient, card: str, event: str, number: int) -> None:
-    path, headers = f"/v1/registrations/{card}/visits", {"idempotency-key": key_of(number)}
+async def _visit(http: httpx.AsyncClient, pass_link: str, event: str, key_number: int) -> None:
+    path, headers = f"/v1/registrations/{pass_link}/visits", {"idempotency-key": key_of(key_number)}
     _checked_json(await http.post(path, json={"event": event}, headers=headers))
 
 

@@ -43,9 +43,9 @@ class Entrants:
         self._links: dict[str, str] = {}
 
     async def enter(self) -> None:
-        """Everybody sends the form, and confirms with the code in their mail.
+        """Submit an entry for every person, and verify it with the mailed code.
 
-        The time of the draw is set first, because it can only move later from then on.
+        The closing time is set first, because it can only be postponed once there are entries.
         """
         change = {"draw": {"closes_at": rfc3339((int(time.time()) + ENTERING_S) * 1000)}}
         await self._request("PATCH", self._event_path, json=change, headers=self._organizer)
@@ -117,7 +117,7 @@ class Entrants:
         return response
 
     def _mails(self, *subjects: str) -> dict[str, list[EmailMessage]]:
-        """The spooled mails whose subject begins with one of these, by recipient."""
+        """Return the spooled mails whose subject starts with one of `subjects`, by recipient."""
         mails = defaultdict(list)
         for file in self._spool.rglob("*.eml"):
             mail = message_from_bytes(file.read_bytes(), policy=policy.default)

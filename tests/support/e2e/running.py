@@ -42,7 +42,7 @@ EVENT = {
 
 @contextmanager
 def small_disk(directory: Path, mib: int) -> Iterator[Path]:
-    """A file system of this size, which needs root."""
+    """Mount a file system of `mib` MiB at `directory`. This requires root."""
     directory.mkdir()
     mount = ["mount", "-t", "tmpfs", "-o", f"size={mib}m", "none", str(directory)]
     if subprocess.run(mount, check=False, capture_output=True).returncode:
@@ -149,7 +149,9 @@ class ServerProcess:
         return await self._wait_for_exit()
 
     async def wait_for_checker(self) -> None:
-        """Wait for a round of the live checker that begins after this call."""
+        """Wait until the server's background invariant checker completes a round that began after this
+        call.
+        """
         counts: set[str] = set()
         async with self.public() as http, asyncio.timeout(START_TIMEOUT_S):
             while len(counts) < 3:
@@ -165,7 +167,7 @@ class ServerProcess:
         return process.returncode, out.decode() or err.decode()
 
     async def key(self, organizer: str = "acme") -> str:
-        """A new API key that may do everything."""
+        """Create and return an API key with the scopes read, write, check-in and admin."""
         scopes = [part for scope in ("read", "write", "check-in", "admin") for part in ("--scope", scope)]
         code, out = await self.run("key", "create", "--organizer", organizer, *scopes, "--json")
         assert code == 0, out
@@ -174,7 +176,9 @@ class ServerProcess:
         return key
 
     def mails(self, to: str = "") -> list[Path]:
-        """The spooled mails, all or those to an address."""
+        """Return the mail files in the spool directory, optionally only those that contain the address
+        `to`.
+        """
         files = (self.directory / "spool").rglob("*.eml")
         return [mail for mail in files if to.encode() in mail.read_bytes()]
 
@@ -205,7 +209,7 @@ class ServerProcess:
         return event
 
     async def export(self, key: str, event: str) -> list[dict[str, Any]]:
-        """Every registration of an event, by arrival."""
+        """Return all registrations of an event in arrival order."""
         async with self.organizer(key) as client:
             response = await client.get(
                 f"/v1/events/{event}/export", params={"by": "registration", "format": "ndjson"}
@@ -215,11 +219,11 @@ class ServerProcess:
 
 
 class SkewedClockPlatform(ServerProcess):
-    """A platform whose clock a test sets."""
+    """A server process whose wall clock the test can shift."""
 
     @property
     def offset(self) -> Path:
-        """The file that says how wrong the clock is."""
+        """The file that holds the clock's offset in seconds."""
         return self.directory.with_name("offset")
 
     def set_clock(self, ahead_s: int) -> None:
@@ -233,7 +237,7 @@ class SkewedClockPlatform(ServerProcess):
 
 
 def person(number: int, seats: int = 1) -> dict[str, Any]:
-    """The body of a registration."""
+    """Return the body of a registration request for a numbered sample person."""
     return {
         "contact": {"name": f"Person {number}", "email": f"person{number}@example.org", "locale": "en"},
         "seats": [{"category": "std"}] * seats,
@@ -241,7 +245,7 @@ def person(number: int, seats: int = 1) -> dict[str, Any]:
 
 
 def key_of(number: int) -> str:
-    """An Idempotency-Key of 128 bits."""
+    """Return a 128-bit Idempotency-Key derived from `number`."""
     return f"{number:032x}"
 
 

@@ -1,4 +1,4 @@
-"""Generates the etcd client's messages from its .proto; run as a module, it writes them."""
+"""Generates the etcd client's protobuf classes. Run this module to update the generated files in src/."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ def generate(into: Path) -> None:
     """Compile the .proto file into `into`, with the same layout as src/."""
     from grpc_tools import protoc
 
-    shipped = resources.files("grpc_tools") / "_proto"
-    arguments = [f"-I{SOURCE}", f"-I{shipped}", f"--python_out={into}", f"--pyi_out={into}", PROTO]
-    failed = protoc.main(["protoc", *arguments])
-    assert not failed, f"protoc ended with {failed}"
+    standard_protos = resources.files("grpc_tools") / "_proto"
+    arguments = [f"-I{SOURCE}", f"-I{standard_protos}", f"--python_out={into}", f"--pyi_out={into}", PROTO]
+    exit_code = protoc.main(["protoc", *arguments])
+    assert not exit_code, f"protoc ended with {exit_code}"
 
 
 def generated() -> dict[str, str]:

@@ -34,7 +34,7 @@ async def admit(platform: RemotePlatform) -> None:
 
 
 async def _combined_mail(platform: RemotePlatform) -> None:
-    """An office orders so often that its mails are combined, and then lifts that limit."""
+    """Place so many orders from one address that its mails are combined, then lift that mail limit."""
     event = await platform.event(
         "acme",
         "outing",
@@ -61,7 +61,7 @@ async def _combined_mail(platform: RemotePlatform) -> None:
 
 
 async def _course(platform: RemotePlatform) -> None:
-    """An online event with days: one is moved, and one is cancelled with a refund. Some guests were added."""
+    """Create a four-day online course with guests, move one day, and cancel another with a refund."""
     days = {"starts_at": "2031-06-10T09:00", "ends_at": "2031-06-10T17:00", "rule": "FREQ=WEEKLY;COUNT=4"}
     fields = {"days": days, "ends_at": "2031-07-01T17:00", "join_url": "https://meet.example.org/clay"}
     event = await platform.event("acme", "clay", **PAID, **fields)
@@ -86,7 +86,7 @@ async def _course(platform: RemotePlatform) -> None:
 
 
 async def _reserved_seats(platform: RemotePlatform) -> None:
-    """A seating plan, and a ticket whose seat was changed."""
+    """Create an event with a seating plan, and move a ticket to another seat."""
     categories = [{"key": "seat", "title": "Plain seat", "pools": ["seats"]}]
     fields = {"hall": "= Stalls\nA-C: 1-4 _ 5-8", "choose_spots": True}
     event = await platform.event("acme", "theatre", categories=categories, **fields)
@@ -100,7 +100,7 @@ async def _reserved_seats(platform: RemotePlatform) -> None:
 
 
 async def _time_slots(platform: RemotePlatform) -> None:
-    """Timed entry and a tour, one of whose slots is cancelled."""
+    """Create an event with timed entry and a tour, and cancel one of the tour's slots."""
     categories = [{"key": "seat", "title": "Plain seat"}, {"key": "tour", "title": "Tour", "addon_to": []}]
     programme = [item("entry", "10:00", "seat", capacity=3), item("tour", "11:00", place="Gate")]
     event = await platform.event("acme", "museum", categories=categories, programme=programme)
@@ -140,9 +140,9 @@ async def _invited_only(platform: RemotePlatform) -> None:
 
 
 async def _unpaid_limit(platform: RemotePlatform) -> None:
-    """Two orders exceed their network's share, and one of them is confirmed by mail.
+    """Place two orders beyond the limit of unpaid orders per IP network, and confirm one of them by mail.
 
-    That needs working mail, so their organizer saves a mail account.
+    The limit requires working mail, so the organizer first saves a mail account.
     """
     limit = {"unpaid_limit": {"network_percent": 5}, "seats_per_registration": 1}
     event = await platform.event("beta", "limited", **PAID, **limit)
@@ -163,7 +163,7 @@ async def _unpaid_limit(platform: RemotePlatform) -> None:
 
 
 async def _open_draw(platform: RemotePlatform) -> None:
-    """A draw with the beacon. One entry is confirmed, one withdrawn, and one unverified."""
+    """Open a draw (a ticket lottery) with one confirmed, one withdrawn and one unverified entry."""
     event = await platform.event("acme", "final", **PAID, draw={"closes_at": "2031-05-01T08:00:00Z"})
     entries = [
         await platform.guest(event, f"{name} Hopes", payment="transfer") for name in ("Hana", "Heidi", "Henk")

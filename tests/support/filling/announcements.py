@@ -5,13 +5,14 @@ from __future__ import annotations
 from tests.support.filling.platform import RemotePlatform
 
 CLUB = "delta"
+"""The organizer that owns this sample data."""
 TASK_FORMATS = ("cloudevents", "slack", "ntfy")
 
 
 async def announce(platform: RemotePlatform) -> None:
     branding = {"name": "Delta Club", "region": "US", "languages": ["en", "es"]}
     await platform.api(CLUB, "PUT", "/v1/branding", branding)
-    await _task_channels(platform)  # first, because reviews pause for minutes while nobody listens
+    await _task_channels(platform)  # first, because task checks pause for minutes without subscribers
     await _new_time_and_place(platform)
     await _pinned_message(platform)
     platform.example(CLUB, q="Marta")
@@ -77,6 +78,6 @@ async def _task_channels(platform: RemotePlatform) -> None:
 
 
 async def count_tasks(platform: RemotePlatform, organizer: str) -> None:
-    """Update the stored tasks of every event. The list of all tasks updates only those it has time for."""
+    """Refresh the stored tasks event by event, because the list of all tasks has a time limit for that."""
     for event in (await platform.api(organizer, "GET", "/v1/events?limit=100"))["items"]:
         await platform.api(organizer, "GET", f"/v1/tasks?event={event['id']}")

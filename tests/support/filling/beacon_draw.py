@@ -10,7 +10,10 @@ from tests.support.filling.platform import RemotePlatform
 
 
 async def open_beacon_draw(platform: RemotePlatform) -> str:
-    """Three people enter for one seat and one place on the waitlist. Needs a clock at the real time."""
+    """Open a draw with three entries for one seat and one waitlist place, and return the event's id.
+
+    The platform's clock must be at the real time.
+    """
     soon = (datetime.now(UTC) + timedelta(seconds=ENTERING_S)).isoformat(timespec="seconds")
     fields = {"pools": [{"key": "room", "capacity": 1}], "waitlist": {"size": 1}}
     event = await platform.event("acme", "lottery", draw={"closes_at": soon}, **fields)
@@ -21,6 +24,8 @@ async def open_beacon_draw(platform: RemotePlatform) -> str:
 
 
 async def finish_beacon_draw(platform: RemotePlatform, event: str) -> None:
+    """Advance the platform's clock until the draw is done."""
+
     async def is_done() -> bool:
         await platform.later(0.25)
         return (await platform.api("", "GET", f"/v1/events/{event}/draw"))["phase"] == "done"

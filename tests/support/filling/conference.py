@@ -1,4 +1,8 @@
-"""Creates a sample conference with questions, add-ons, codes, payments, transfers, check-ins and messages."""
+"""Creates a sample conference with questions, add-ons, codes, payments, transfers, check-ins and messages.
+
+The first argument of a `RemotePlatform` request names the caller: "acme" is the organizer, and "" is the
+public. `read_later` and `example` record paths and parameters with which tests read the data back.
+"""
 
 from __future__ import annotations
 
@@ -256,14 +260,14 @@ async def _series(platform: RemotePlatform) -> None:
     platform.read_later("", f"/r/{links[0]['link']}", has=["Cy Potter"])
     offer = {"visits": 10, "months": 60, "price": {"amount_minor": 9000, "currency": "EUR"}}
     sale = (await platform.api("acme", "POST", f"/v1/series/{series}/cards", offer))["event"]
-    card = await platform.guest(sale, "Bo Potter", "visits-10", answers={"begin": True})
-    await platform.act(card["id"], "payments", {"amount_minor": 9000}, who="acme")
-    platform.read_later("", f"/r/{card['link']}", f"/r/{card['link']}/withdraw", has=["Pottery"])
-    platform.read_later("acme", f"/console/events/{sale}/people/{card['id']}", has=["Bo Potter"])
+    visit_pass = await platform.guest(sale, "Bo Potter", "visits-10", answers={"begin": True})
+    await platform.act(visit_pass["id"], "payments", {"amount_minor": 9000}, who="acme")
+    platform.read_later("", f"/r/{visit_pass['link']}", f"/r/{visit_pass['link']}/withdraw", has=["Pottery"])
+    platform.read_later("acme", f"/console/events/{sale}/people/{visit_pass['id']}", has=["Bo Potter"])
 
 
 async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
-    """People who paid by transfer: all, some of it, too much, not yet, and with the money returned."""
+    """Create bank transfer orders that are paid, partly paid, overpaid, unpaid and refunded. Return Ben's."""
 
     async def record_payment(registration: dict[str, Any], amount: int, reference: str = "") -> None:
         body = {"amount_minor": amount, "reference": reference}
@@ -284,21 +288,21 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
         locale="de",
     )
     ben = await platform.guest(event, "Ben Bank", "early", **BY_TRANSFER)
-    part = await platform.guest(event, "Pia Part", "early", **BY_TRANSFER)
+    pia = await platform.guest(event, "Pia Part", "early", **BY_TRANSFER)
     olaf = await platform.guest(event, "Olaf Over", "regular", **BY_TRANSFER, access_code="FRIENDS")
     await platform.guest(event, "Hella Held", "regular", **BY_TRANSFER)
-    for name, money in (("Rita Refund", "back"), ("Otto Owed", "in a file"), ("Iris Iban", "owed")):
+    for name, refund_state in (("Rita Refund", "back"), ("Otto Owed", "in a file"), ("Iris Iban", "owed")):
         refunded = await platform.guest(event, name, "regular", **BY_TRANSFER)
         await record_payment(refunded, 19900, "statement 3")
         await platform.act(refunded["link"], "cancel")
-        if money == "back":
+        if refund_state == "back":
             await record_payment(refunded, -19900, "refund 3")
-        elif money == "in a file":
+        elif refund_state == "in a file":
             await platform.act(refunded["id"], "money-returns", who="acme")
             account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
             await platform.api("acme", "PUT", f"/v1/registrations/{refunded['id']}/refund-account", account)
             await platform.api("acme", "POST", f"/v1/events/{event}/refund-files")
-    await record_payment(part, 5000, "cash")
+    await record_payment(pia, 5000, "cash")
     references = {
         "ada": ada["payment"]["reference"],
         "ben": ben["payment"]["reference"].lower().replace("-", " "),
@@ -315,7 +319,7 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
 
 
 async def _bank_problems(platform: RemotePlatform) -> None:
-    """A refund to the account that paid, which the bank returned, and a dismissed payment question."""
+    """Create a refund that the bank returned, and an unmatched payment that the organizer dismissed."""
     categories = [{"key": "seat", "title": "Plain seat", "price": _euros(2500)}]
     event = await platform.event("acme", "bank", categories=categories, payment={"transfer": TRANSFER})
     buyer = await platform.guest(event, "Rolf Returned", payment="transfer")
@@ -339,8 +343,8 @@ async def _bank_problems(platform: RemotePlatform) -> None:
 
 
 async def _codes(platform: RemotePlatform, event: str) -> dict[str, Any]:
-    """People with codes and add-ons, and one who waits for a workshop."""
-    door = await platform.guest(
+    """Create orders with codes and add-ons, one of them waitlisted for a workshop. Return Dora's."""
+    dora = await platform.guest(
         event,
         "Dora Door",
         {"category": "regular", "addons": ["rust", "dinner"], "answers": SEAT},
@@ -362,17 +366,17 @@ async def _codes(platform: RemotePlatform, event: str) -> dict[str, Any]:
     await platform.guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
     dinner = {"seat": speaker["seats"][0]["number"], "category": "dinner"}
     await platform.act(speaker["id"], "addons", dinner, who="acme")
-    for guest in (door, waiting):
+    for guest in (dora, waiting):
         platform.example("", ref=guest["link"])
-    return door
+    return dora
 
 
-async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], door: dict[str, Any]) -> None:
-    """Tickets that were offered, taken over, given away and exchanged, notes, and a person who was erased."""
-    seats = [{"seat": item["seats"][0]["number"]} for item in (ben, door)]
+async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], dora: dict[str, Any]) -> None:
+    """Offer, transfer and upgrade tickets, add notes, and erase a person."""
+    seats = [{"seat": item["seats"][0]["number"]} for item in (ben, dora)]
     offers = [
         (await platform.act(item["link"], "offers", seat))["offer"]
-        for item, seat in zip((ben, door), seats, strict=True)
+        for item, seat in zip((ben, dora), seats, strict=True)
     ]
     nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ANSWERS}
     await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
@@ -380,8 +384,8 @@ async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], do
     tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ANSWERS}
     await platform.act(giver["link"], "transfer", tess | {"seat": giver["seats"][1]["number"]})
     moved = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
-    other = {"seat": moved["seats"][0]["number"], "category": "vip"}
-    await platform.act(moved["id"], "move", other, who="acme")
+    upgrade = {"seat": moved["seats"][0]["number"], "category": "vip"}
+    await platform.act(moved["id"], "move", upgrade, who="acme")
     change = {"contact": {"name": "Mo Renamed"}, "answers": {"wishes": None, "firm": "New & Co"}}
     await platform.api("", "PATCH", f"/v1/registrations/{moved['link']}", change)
     note = {"text": "Arrives late.", "add_tags": ["helper", "vip"]}
@@ -394,7 +398,7 @@ async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], do
 
 
 async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, Any]) -> None:
-    """Check-ins by a program and on phones, with and without a network, a walk-in, and an undone check-in."""
+    """Record check-ins through the API and from offline phones, a walk-in, and an undone check-in."""
     base = f"/v1/events/{event}"
     rows = await platform.api("acme", "GET", f"{base}/export?by=seat&format=ndjson&status=confirmed")
     seats = [
@@ -444,7 +448,7 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
 
 
 async def _box_office(platform: RemotePlatform, event: str, phone: Browser) -> None:
-    """A sale by card terminal."""
+    """Sell one regular ticket at the box office, paid by card terminal."""
     path = f"/door/{event}/box-office"
     await phone.open(path)
     await send(phone, {"n.regular": "1", "name": "Walter Walker", "action": "terminal"}, path)
@@ -452,20 +456,20 @@ async def _box_office(platform: RemotePlatform, event: str, phone: Browser) -> N
 
 
 async def _invitations(platform: RemotePlatform, event: str) -> None:
-    """One invitation that was declined, and one without an answer."""
+    """Create one declined and one unanswered invitation."""
     path = f"/v1/events/{event}/invitations"
     addresses = "Ines Roth <ines@example.org>, ivo@example.org"
     await platform.api("acme", "POST", path, {"addresses": addresses, "message": "Do come.", "companions": 1})
-    silent, declined = (
+    unanswered, declined = (
         item["url"].rpartition("/")[2] for item in (await platform.api("acme", "GET", path))["items"]
     )
     await platform.api("", "POST", f"/v1/invitations/{declined}/decline")
-    platform.example("", invitation=silent)
-    platform.read_later("", f"/i/{silent}", f"/i/{silent}/order", f"/i/{declined}", has=["Dev Days"])
+    platform.example("", invitation=unanswered)
+    platform.read_later("", f"/i/{unanswered}", f"/i/{unanswered}/order", f"/i/{declined}", has=["Dev Days"])
 
 
 async def _messages(platform: RemotePlatform, event: str) -> None:
-    """A message that is a draft, one that was sent, and some that will be."""
+    """Create a draft message, a sent one, and three scheduled ones."""
     texts = {
         "en": {"subject": "News of {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"},
         "de": {"subject": "Neues", "text": "Hallo {{ name }}, {{ link }}"},
@@ -483,7 +487,7 @@ async def _messages(platform: RemotePlatform, event: str) -> None:
 
 
 async def _jobs(platform: RemotePlatform, event: str) -> None:
-    """A job of each kind, one of which waits for somebody to begin it."""
+    """Create bulk action, export and import jobs, one of which is never started, and upload bank files."""
     base = f"/v1/events/{event}"
     people = {"people": {"status": "confirmed"}}
 
@@ -508,12 +512,12 @@ async def _jobs(platform: RemotePlatform, event: str) -> None:
     await run_job(await platform.api("acme", "POST", f"{path}/import", mapping))
     platform.example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
-    unclear, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
-    upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
+    ambiguous_csv, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
+    upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")
     platform.example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
     path = "/v1/bank-statements/uploads"
-    upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
+    upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")
     platform.example("acme", upload=upload["id"])
     platform.read_later("owner", f"/console/finances/files/{upload['id']}", has=["sum one"])
     platform.read_later("owner", f"/console/events/{event}/export")

@@ -27,7 +27,7 @@ _VOID = {"area", "br", "col", "hr", "img", "input", "link", "meta", "source", "w
 
 
 class Page(HTMLParser):
-    """The links and forms of a page, and the texts that its readers get."""
+    """A parser that collects a page's link targets, form targets and visible texts."""
 
     def __init__(self, text: str) -> None:
         super().__init__()
@@ -76,26 +76,28 @@ class Crawler:
     _files: set[str] = field(default_factory=set)
 
     async def crawl(self, client: httpx.AsyncClient, begin: Iterable[str]) -> CrawlResult:
-        """Follow all links from these addresses. Of those that differ only in the values of their query, the
-        first one is opened."""
+        """Follow all links from the paths in `begin`.
+
+        URLs that differ only in query values are opened once.
+        """
         result = CrawlResult()
-        known: set[tuple[str, tuple[str, ...]]] = set()
-        waiting = deque((path, "") for path in begin)
-        while waiting:
-            path, source = waiting.popleft()
+        visited: set[tuple[str, tuple[str, ...]]] = set()
+        queue = deque((path, "") for path in begin)
+        while queue:
+            path, source = queue.popleft()
             parts = urlsplit(path)
             names = (name for name, _ in parse_qsl(parts.query, keep_blank_values=True))
             shape = parts.path, tuple(sorted(names))
             endpoint, _ = self.router.find(parts.path)
             streams = "GET" in endpoint.operations and endpoint.operations["GET"].streams
-            if shape in known or endpoint.path in self._files or streams:
+            if shape in visited or endpoint.path in self._files or streams:
                 continue
-            known.add(shape)
+            visited.add(shape)
             response = await client.get(path)
             if "public" in response.headers.get("cache-control", ""):
                 result.public.append(path)
             if response.is_redirect:
-                waiting += _internal_links([response.headers["location"]], path)
+                queue += _internal_links([response.headers["location"]], path)
             elif response.status_code == METHOD_NOT_ALLOWED:
                 continue
             elif not response.is_success:
@@ -106,7 +108,7 @@ class Crawler:
                 self._files.add(endpoint.path)
             elif path.startswith(self.within) and endpoint.path not in SAMPLES:
                 page = result.pages[path] = Page(response.text)
-                waiting += _internal_links(page.links, path)
+                queue += _internal_links(page.links, path)
         return result
 
 

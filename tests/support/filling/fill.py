@@ -1,4 +1,8 @@
-"""Fills a platform with sample data for its features, and lists the requests that read the data back."""
+"""Fills a platform with sample data for its features, and lists the requests that read the data back.
+
+The first argument of a `RemotePlatform` request names the caller: an organizer such as "acme", a team member
+such as "owner", or "" for the public. `read_later` and `example` record the requests.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ from tests.support.filling.platform import RemotePlatform
 END_S = 125
 """After this time the shortest event has ended, and holds have expired."""
 ENTERING_S = 40
+"""How long a sample draw (a ticket lottery) accepts entries."""
 MAILS_MIN = 20
 MAIL_RETURNED = """From: mailer-daemon@example.org
 To: bounces@example.org
@@ -60,7 +65,7 @@ SELLER = {
 
 
 async def fill(platform: RemotePlatform) -> None:
-    """Use every part of the platform."""
+    """Create the sample data, and wait for the background work that it triggers."""
     endpoints = await organize(platform)
     event = await conference(platform)
     others = await _other_events(platform)
@@ -71,8 +76,10 @@ async def fill(platform: RemotePlatform) -> None:
     await _wait_for_draw(platform, draw)
     await _wait_for_expiry(platform, others["short"])
     await _mails(platform)
-    quiet = {"kinds": ["event.cancelled"]}, {"enabled": False}
-    for endpoint, change in zip(endpoints, quiet, strict=False):  # no webhooks when the data is loaded
+    muting_changes = {"kinds": ["event.cancelled"]}, {"enabled": False}
+    for endpoint, change in zip(
+        endpoints, muting_changes, strict=False
+    ):  # no webhooks when the data is loaded
         await platform.api("acme", "PATCH", f"/v1/endpoints/{endpoint}", change)
     _add_filtered_requests(platform, event)
     for who, texts in {
@@ -119,8 +126,9 @@ async def _other_events(platform: RemotePlatform) -> dict[str, str]:
 
 
 async def _gala(platform: RemotePlatform) -> str:
-    """An event in francs with a waitlist: somebody was promoted, some wait, one gave up. One has an invoice,
-    and then another for a company."""
+    """Create an event in Swiss francs with a waitlist, cancellations, and an invoice reissued to a
+    company.
+    """
     await platform.api("acme", "PUT", "/v1/invoice-details", SELLER)
     gala = await platform.event(
         "acme",
@@ -134,8 +142,8 @@ async def _gala(platform: RemotePlatform) -> str:
         returning=True,
         seats_per_registration=3,
     )
-    crowd = {"Gina Gala": 1, "Hugo Gala": 2, "Ida Waits": 1, "Jan Waits": 2, "Kim Waits": 1}
-    people = [await platform.guest(gala, name, *["seat"] * seats) for name, seats in crowd.items()]
+    ticket_counts = {"Gina Gala": 1, "Hugo Gala": 2, "Ida Waits": 1, "Jan Waits": 2, "Kim Waits": 1}
+    people = [await platform.guest(gala, name, *["seat"] * seats) for name, seats in ticket_counts.items()]
     for number in (0, 4):
         await platform.act(people[number]["link"], "cancel")
     await platform.act(people[1]["link"], "invoices", {})
@@ -147,7 +155,7 @@ async def _gala(platform: RemotePlatform) -> str:
 
 
 async def _online(platform: RemotePlatform) -> str:
-    """An event that is paid online: one has paid, one is on the payment page, one has not begun."""
+    """Create an event with online payment and three orders: paid, payment started, and not started."""
     await platform.api("acme", "PUT", "/v1/payment-account", {"provider": "practice"})
     event = await platform.event(
         "acme",
@@ -169,7 +177,7 @@ async def _online(platform: RemotePlatform) -> str:
 
 
 async def _applications(platform: RemotePlatform) -> None:
-    """An event with approval: one is approved, one declined, two wait for an answer."""
+    """Create an event with one approved, one declined and two pending applications."""
     event = await platform.event("acme", "retreat", title="Retreat", needs_approval=True)
     anna, dirk, *_ = [
         await platform.guest(event, f"{name} Applies") for name in ("Anna", "Dirk", "Una", "Ulf")
@@ -179,7 +187,7 @@ async def _applications(platform: RemotePlatform) -> None:
 
 
 async def _draw(platform: RemotePlatform) -> str:
-    """A draw for one seat that is about to close. Two people confirm their entries, and one does not.
+    """Open a draw for one seat, with two confirmed entries and an unconfirmed one.
 
     It closes within a minute, because a cluster's log time follows Kafka's clock, which cannot be moved.
     """
@@ -202,7 +210,7 @@ async def _wait_for_draw(platform: RemotePlatform, event: str) -> None:
 
 
 async def _holds(platform: RemotePlatform) -> dict[str, str]:
-    """Seats that were held, and then confirmed, released, extended, or lost."""
+    """Create holds (temporary reservations) that are confirmed, released, extended or left to expire."""
     lasting = {"ttl_s": 7_776_000, "registrant_may_confirm": True}
     event = await platform.event("acme", "holds", holds=lasting, title="Holds", seats_per_registration=5)
     lea, max_, nina, otis = [
@@ -229,7 +237,7 @@ async def _wait_for_expiry(platform: RemotePlatform, event: str) -> None:
 
 
 async def _tokyo(platform: RemotePlatform) -> None:
-    """An event of another organizer, in a currency without cents."""
+    """Create an event of another organizer, in a currency without cents."""
     tokyo = await platform.event(
         "beta",
         "tokyo",
@@ -247,7 +255,7 @@ async def _mails(platform: RemotePlatform) -> None:
     def conference_notices() -> list[str]:
         mails = [message_from_string(text, policy=default) for text in platform.mails().values()]
         ids = [mail["message-id"] for mail in mails if "Dev Days" in mail["subject"]]
-        return [message_id for message_id in ids if "ltr_" not in message_id]  # letters are no notices
+        return [message_id for message_id in ids if "ltr_" not in message_id]  # skip direct mails
 
     async def sent() -> bool:
         return len(platform.mails()) >= MAILS_MIN and bool(conference_notices())
@@ -263,7 +271,7 @@ async def _mails(platform: RemotePlatform) -> None:
 
 
 def _add_filtered_requests(platform: RemotePlatform, event: str) -> None:
-    """Requests with optional parameters or fewer rights, which do not follow from the API's description."""
+    """Record requests with optional filters or fewer rights, which the OpenAPI description does not yield."""
     filters = [
         *("q=Löwe", "payment=due", "payment=refund_owed", "tag=vip", "addon=rust", "answer=diet:vegan"),
         *("checked_in=true", "email=byron@example.org"),

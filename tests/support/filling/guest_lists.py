@@ -19,7 +19,7 @@ async def change_guest_lists(platform: RemotePlatform) -> None:
 
 
 async def _late_companion(platform: RemotePlatform) -> None:
-    """A private dinner moves while one invitation is unanswered."""
+    """Add a companion to a private dinner, and change the venue while one invitation is unanswered."""
     fields = {"invited_only": True, "hides_details": True, "venue": "Boathouse", "seats_per_registration": 2}
     event = await platform.event("acme", "dinner", **fields)
     path = f"/v1/events/{event}"
@@ -42,7 +42,7 @@ async def _applications(platform: RemotePlatform) -> None:
 
 
 async def _paid_elsewhere(platform: RemotePlatform) -> None:
-    """A list with its own statuses and a partial payment, and a refund outside the platform."""
+    """Import a guest list with custom statuses and a partial payment, and record an external refund."""
     event = await platform.event("acme", "cruise", **PAID)
     path = f"/v1/events/{event}/uploads"
     upload = await platform.api("acme", "POST", path, content=MEMBERS, content_type="text/csv")

@@ -22,7 +22,7 @@ from veltrix.encoding.wire import rfc3339
 
 Json = dict[str, Any]
 HISTORY_MS = 4 * limits.DAY_MS
-"""How long before the incident the story begins."""
+"""How long before the incident the earliest sample data is created."""
 QUEUED_MAILS = Counter(
     f"{name}@example.org" for name in ("quentin", "ines", "max", "test", "paula.new", "paula", "bea", "olive")
 )
@@ -30,7 +30,7 @@ QUEUED_MAILS = Counter(
 
 
 async def waiting_mails(platform: RemotePlatform) -> list[Json]:
-    """The merchant's mails that are neither sent nor given up, without reminders for later days."""
+    """Return the organizer's queued mails, except payment reminders that are scheduled for later."""
     notices = (await platform.api(MERCHANT, "GET", "/v1/notices?limit=100"))["items"]
     waiting = [notice for notice in notices if notice["status"] in ("pending", "attempting")]
     return [notice for notice in waiting if notice["kind"] != "payment_due"]
@@ -122,12 +122,12 @@ class Incident:
         return await self.platform.event(MERCHANT, "course", days=days, prorated=True, **fields)
 
     async def _cancel_begun_course(self, course: str) -> None:
-        """Somebody pays for the remaining three days, and gets two of them back."""
-        late = await self.platform.guest(course, "Lasse Late", payment="transfer")
-        money = {"amount_minor": late["payment"]["total_minor"]}
-        await self.platform.act(late["id"], "payments", money, who=MERCHANT)
+        """Sell the remaining three days of a course, cancel the course, and refund two days."""
+        late_buyer = await self.platform.guest(course, "Lasse Late", payment="transfer")
+        money = {"amount_minor": late_buyer["payment"]["total_minor"]}
+        await self.platform.act(late_buyer["id"], "payments", money, who=MERCHANT)
         await self._api("POST", f"/v1/events/{course}/cancel")
-        await self.platform.act(late["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT)
+        await self.platform.act(late_buyer["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT)
 
     async def _resume_concert(self) -> None:
         """Add a lost buyer again and resume the concert's sale. The matinee and the draw stay paused."""
@@ -179,6 +179,7 @@ class Incident:
         )
 
     async def _exceed_receipts(self) -> None:
+        """Change an order so often that its mails exceed the limit per mailbox."""
         guest = await self.platform.guest(self._event, "Cem Changes", payment="transfer")
         for number in range(limits.MAILS_PER_MAILBOX_MAX + 1):
             change = {"contact": {"name": f"Cem Changes {number}"}}
@@ -200,7 +201,7 @@ class Incident:
         await self._wait_for("/v1/bounces")
 
     async def _queue_mails(self) -> None:
-        """Notices of facts, a message, and each sort of direct mail."""
+        """Queue order notifications, an organizer's message, and each kind of direct mail."""
         platform = self.platform
         await self._api("POST", self._path("invitations"), {"addresses": "ines@example.org"})
         texts = {"en": {"subject": "Doors open early", "text": "Hello {{ name }}: {{ link }}"}}
@@ -228,7 +229,7 @@ class Incident:
         await self._wait_for("/v1/notices", kind="sign_in")
 
     async def _wait_for(self, path: str, step_s: float = 0.5, **fields: Any) -> None:
-        """Let time pass quickly until a list has an item with these fields."""
+        """Advance the clock in steps until the list at `path` has an item with these fields."""
 
         async def is_listed() -> bool:
             await self.clock.later(step_s)

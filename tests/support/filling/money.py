@@ -16,6 +16,7 @@ from tests.support.filling.served import MovedClock
 from tests.support.platform import new_idempotency_key
 
 MERCHANT = "gamma"
+"""The organizer that owns this sample data."""
 PRICE_MINOR = 4_900
 SELLER = {
     "name": "Gamma Kurse GmbH",
@@ -70,7 +71,7 @@ class Merchant:
         self._advance_month = today.strftime("%Y-%m")
 
     async def sell(self) -> None:
-        """Move money in every way, and close the books of the month of the advance sale."""
+        """Create payments, refunds and disputes, then export the invoices of the advance sale's month."""
         seat = {"seat": self._early_buyer["seats"][1]["number"]}
         await self._platform.act(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
         await self._platform.act(self._early_buyer["id"], "money-returns", who=MERCHANT)
@@ -88,7 +89,7 @@ class Merchant:
         assert (await self._platform.job(MERCHANT, books))["status"] == "done"
 
     async def leave_refund_requested(self) -> None:
-        """Ask for a refund that the provider does not take. Stops the clock, so that no retry is due."""
+        """Request a refund that the provider rejects. The clock is stopped so that no retry becomes due."""
         buyer, payment = await self._buy_online(self._concert, "Rena Requested")
         self._clock.stop()
         self._provider.read_only = True
@@ -102,7 +103,7 @@ class Merchant:
         await self._platform.until(was_refused)
 
     async def _refund_online(self) -> None:
-        """Refunds that are done, on their way and failed, and a payment that is still open."""
+        """Create a completed, a pending and a failed refund, and a payment that is still open."""
         outcomes = {
             "Dana Done": (PRICE_MINOR, "succeeded", "done"),
             "Wanda Way": (1_000, "pending", "on_its_way"),
@@ -124,7 +125,7 @@ class Merchant:
         await self._open_payment(undecided["link"])
 
     async def _dispute_payments(self) -> None:
-        """Disputes that are open, lost and won."""
+        """Create an open, a lost and a won dispute."""
         provider, payments = self._provider, []
         for name in ("Dirk Dispute", "Lotte Lost", "Wanja Won"):
             _, payment = await self._buy_online(self._concert, name)
@@ -142,7 +143,7 @@ class Merchant:
     async def _change_at_provider(self, payment: str, change: Callable[[str], None], field: str) -> None:
         """Change a payment's session, and wait until the payment has a new value in `field`."""
         before = (await self._payment(payment)).get(field)
-        await self._clock.later(6)  # a notice right after a payment is taken to be about the payment
+        await self._clock.later(6)  # a webhook right after a payment is attributed to that payment
         change(self._provider.session_of(payment).id)
         await self._deliver_notices()
 
@@ -152,7 +153,7 @@ class Merchant:
         await self._platform.until(has_changed)
 
     async def _refund_without_balance(self) -> None:
-        """A refund that waits at the provider until the organizer tops up."""
+        """Create a refund that is pending because the organizer's balance at the provider is too low."""
         buyer, payment = await self._buy_online(self._concert, "Quinn Queued")
         self._provider.has_balance = False
         refund = {"payment": payment, "amount_minor": 300, "accept_less": True}
@@ -164,13 +165,13 @@ class Merchant:
         await self._platform.until(is_waiting)
 
     async def _reverse_mistake(self) -> None:
-        """A payment that was recorded by mistake, and reversed."""
+        """Record a payment by mistake, and reverse it."""
         buyer = await self._buy_by_transfer("Mia Mistake")
         mistake = {"amount_minor": -PRICE_MINOR, "mistaken": True}
         await self._platform.act(buyer["id"], "payments", mistake, who=MERCHANT)
 
     async def _refund_by_transfer(self) -> None:
-        """Refund files that were sent, discarded, and are on their way to the bank."""
+        """Create three refund files for the bank: one sent, one discarded, and one not yet sent."""
         files = f"/v1/events/{self._concert}/refund-files"
         for name in ("Sven Sent", "Bea Bankfile"):
             buyer = await self._buy_by_transfer(name)
@@ -186,14 +187,14 @@ class Merchant:
                 await self._api("POST", files)
 
     async def _pass_ticket_on(self) -> None:
-        """One of two tickets that were paid online and invoiced goes to somebody else."""
+        """Transfer one of two paid and invoiced tickets to another person."""
         buyer, _ = await self._buy_online(self._concert, "Gus Giver", "seat", "seat", invoice={})
         offer = await self._platform.act(buyer["link"], "offers", {"seat": buyer["seats"][1]["number"]})
-        taker = {"contact": {"name": "Tara Taker", "email": "tara@example.org"}}
-        await self._platform.api("", "POST", f"/v1/offers/{offer['offer']}/accept", taker)
+        recipient = {"contact": {"name": "Tara Taker", "email": "tara@example.org"}}
+        await self._platform.api("", "POST", f"/v1/offers/{offer['offer']}/accept", recipient)
 
     async def _sell_course(self) -> None:
-        """A course that is sold as a whole, paid online and by transfer, with one invoice for all dates."""
+        """Sell all dates of a series together, online and by bank transfer, with one invoice per booking."""
         _, dates = await self._series("course", only_together=True)
         for name, payment in (("Cora Course", "online"), ("Carl Course", "transfer")):
             booking = {
@@ -216,7 +217,7 @@ class Merchant:
             self._platform.example("", ref=link)
 
     async def _sell_dates_and_pass(self) -> None:
-        """Somebody changes a paid date, and somebody uses two visits of a pass."""
+        """Rebook a paid order to another date, and use two visits of a multi-visit pass."""
         series, dates = await self._series("yoga", changeable_until=0)
         buyer, _ = await self._buy_online(dates[0], "Chad Changer", invoice={})
         changed = await self._platform.act(buyer["link"], "other-dates", {"event": dates[1]})
@@ -247,7 +248,7 @@ class Merchant:
         return buyer
 
     async def _buy_online(self, event: str, name: str, *seats: str, **fields: Any) -> tuple[Json, str]:
-        """The registration of somebody who has paid at the provider, and the id of the payment."""
+        """Order and pay online. Return the registration and the payment's id."""
         buyer = await self._platform.guest(event, name, *seats, payment="online", **fields)
         payment = await self._pay_online(buyer["link"])
         if "invoice" in fields:

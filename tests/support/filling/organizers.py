@@ -60,7 +60,7 @@ def picture(colour: str) -> bytes:
 
 
 async def _keys(platform: RemotePlatform) -> None:
-    """Keys with single permissions, and one that was revoked."""
+    """Create API keys with one scope each, and a revoked key."""
     for name, scopes in {"reader": ["read"], "checker": ["check-in"], "door": ["door"]}.items():
         created = await platform.api("acme", "POST", "/v1/keys", {"scopes": scopes, "label": f"for a {name}"})
         platform.keys[name] = created["secret"]
@@ -69,7 +69,7 @@ async def _keys(platform: RemotePlatform) -> None:
 
 
 async def _passkey(browser: Browser, url: str) -> None:
-    """Adds a passkey on the account page, as an authenticator does."""
+    """Register a passkey on the account page by simulating a WebAuthn authenticator."""
 
     def base64url(content: bytes) -> str:
         return base64.urlsafe_b64encode(content).decode().rstrip("=")
@@ -79,7 +79,7 @@ async def _passkey(browser: Browser, url: str) -> None:
     key, credential = ec.generate_private_key(ec.SECP256R1()), secrets.token_bytes(16)
     point = key.public_key().public_numbers()
     x, y = (number.to_bytes(32, "big") for number in (point.x, point.y))
-    public = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})
+    public = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})  # COSE key: EC2, ES256, P-256
     site, flags = hashlib.sha256(b"localhost").digest(), b"\x45"
     auth_data = site + flags + struct.pack(">I", 1) + bytes(16) + struct.pack(">H", 16) + credential + public
     client = {"type": "webauthn.create", "challenge": options["challenge"], "origin": url}
@@ -101,7 +101,7 @@ async def _passkey(browser: Browser, url: str) -> None:
 
 
 async def _linked_account(browser: Browser) -> None:
-    """Links an account at the identity provider."""
+    """Link the member's account to the fake OpenID provider."""
     await browser.open("/console/account")
     page = await send(browser, {}, "/console/account/openid")
     address = html.unescape(re.findall(r'href="(http[^"]+/authorize[^"]+)"', page)[0])
@@ -117,8 +117,12 @@ async def _mail_texts(platform: RemotePlatform) -> None:
     cancelled = {"subject": "Sadly cancelled", "text": "{{ name }} {{ link }}", "html": RICH_MAIL}
     await platform.api("acme", "PUT", "/v1/templates/cancelled/en", cancelled)
     for number, category in enumerate(("*", "reminder")):
-        silent = {"email": f"silent{number}@example.org", "category": category, "detail": "asked by phone"}
-        await platform.api("acme", "POST", "/v1/suppressions", silent)
+        suppression = {
+            "email": f"silent{number}@example.org",
+            "category": category,
+            "detail": "asked by phone",
+        }
+        await platform.api("acme", "POST", "/v1/suppressions", suppression)
 
 
 async def _webhooks(platform: RemotePlatform) -> list[str]:
@@ -140,7 +144,7 @@ async def _webhooks(platform: RemotePlatform) -> list[str]:
 
 
 async def team(platform: RemotePlatform, event: str) -> None:
-    """A member with each role, some for a single event, and invitations that nobody accepted yet."""
+    """Add a manager, a viewer and a door helper, and two pending invitations. Some are limited to `event`."""
     for role, limited in (("manager", False), ("viewer", True), ("door", True)):
         await platform.member("acme", role, **_profile(role, limited, event))
     for role, limited in (("owner", False), ("manager", True)):

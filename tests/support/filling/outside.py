@@ -32,7 +32,10 @@ name = "Example ID"
 
 
 def beacon_settings(beacon: DrandDouble, key: str | None = PUBLIC_KEY) -> str:
-    """The section of a configuration that leads to a local beacon. Without a key, drand's own applies."""
+    """Return the TOML section that points draws at a local beacon.
+
+    If `key` is None, drand's real key is used.
+    """
     return f'[draws]\nbeacon_urls = ["{beacon.url}"]\n' + (f'test_beacon_key = "{key}"\n' if key else "")
 
 

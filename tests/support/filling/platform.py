@@ -32,9 +32,9 @@ class Question:
 
 @dataclass
 class Example:
-    """Values for the required parameters of API operations, and who may use them.
+    """Values for the required parameters of API operations, to be requested later as the user `who`.
 
-    `with_documents`: PDFs and workbooks are requested too, which take long to make.
+    If `with_documents` is true, PDFs and workbooks are requested too, which are slow to generate.
     """
 
     who: str
@@ -46,12 +46,12 @@ class Example:
 class RemotePlatform:
     """A connection to a platform, with its users' credentials.
 
-    - `connect` makes a client that sends these headers.
-    - `public_url` is its address in links.
+    - `connect` creates an HTTP client with the given default headers.
+    - `public_url` is the platform's base URL in links.
     - `outside` is the address of `ExternalServices`.
-    - `later` lets that many seconds pass.
-    - `mails` are the texts of the mails that were sent, by the id of their notice.
-    - `keys` are API keys by their user's name. It begins with those of `acme` and `beta`, which may do
+    - `later` advances the platform's time by a number of seconds.
+    - `mails` returns the text of each sent mail by its notification id.
+    - `keys` are API keys by their user's name. The organizers `acme` and `beta` start with keys that allow
       everything.
     """
 
@@ -73,7 +73,7 @@ class RemotePlatform:
         return keys | {name: {"cookie": cookie} for name, cookie in self.cookies.items()}
 
     def reconnect(self, connect: Callable[..., httpx.AsyncClient]) -> None:
-        """Continue after a restart."""
+        """Switch to a new client factory after the platform has restarted."""
         self.connect, self._client = connect, None
 
     async def api(
@@ -161,7 +161,7 @@ class RemotePlatform:
         return Browser(self.connect(**{"user-agent": "Mozilla/5.0 (X11; Linux) Firefox/140.0"}))
 
     async def member(self, organizer: str, who: str, **profile: Any) -> Browser:
-        """A new member, who has signed in."""
+        """Create a team member, sign them in as the user `who`, and return their browser."""
         created = (await self.api(organizer, "POST", "/v1/members", profile))["member"]
         link = (await self.api(organizer, "POST", f"/v1/members/{created['id']}/links"))["url"]
         browser = self.browser()
@@ -176,12 +176,12 @@ class RemotePlatform:
         self.questions += [Question(who, path, has or []) for path in paths]
 
     def example(self, who: str, **values: str) -> None:
-        """Remember values of parameters that no list of the API has, such as a private link."""
+        """Record parameter values that no list in the API reveals, such as a private link."""
         self.examples.append(Example(who, values))
 
 
 def cookies_of(browser: Browser) -> str:
-    """The header with a browser's cookies."""
+    """Return a browser's cookies as the value of a Cookie header."""
     return "; ".join(f"{name}={value}" for name, value in browser.client.cookies.items())
 
 

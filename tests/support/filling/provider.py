@@ -12,10 +12,13 @@ from tests.payment_doubles.stripe import StripeDouble
 
 
 class Provider(StripeDouble):
-    """Stripe on the loopback interface. While `read_only`, it answers changes with 429."""
+    """A fake Stripe API on loopback. While `read_only` is true, it rejects write requests with 429.
+
+    A `page` is a checkout session.
+    """
 
     mode = "live"
-    """Recordings up to 0.9.0 have a test key, but stand for real sales."""
+    """Always live: data recorded up to release 0.9.0 has a test key, but represents real sales."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -26,11 +29,11 @@ class Provider(StripeDouble):
 
     @property
     def settings(self) -> str:
-        """The section of a platform's configuration that sends all providers' requests here."""
+        """The TOML section that points both payment providers at this double."""
         return f'[payments]\nstripe_url = "{self.url}"\nmollie_url = "{self.url}"\n'
 
     def answer(self, request: ProviderRequest) -> Any:
-        """Status and body of the response."""
+        """Return the status and body of the response to a request."""
         if self.read_only and request.method != "GET":
             self.refused_changes += 1
             return 429, {}
@@ -41,12 +44,12 @@ class Provider(StripeDouble):
         return False
 
     def session_of(self, payment: str) -> Payment:
-        """The checkout session of one of the platform's payments."""
+        """Return the checkout session for a Veltrix payment id."""
         (session,) = [page for page in self.payments.values() if page.sent["client_reference_id"] == payment]
         return session
 
     def state(self) -> dict[str, Any]:
-        """Payments, movements and payouts, as JSON."""
+        """Return a JSON snapshot of the payments, balance transactions and payouts."""
         movements = [
             vars(entry) | {"page": entry.page and entry.page.id, "refund": entry.refund and entry.refund.id}
             for entry in self.moved
@@ -76,7 +79,7 @@ class Provider(StripeDouble):
 
 @contextmanager
 def restored_provider(state: dict[str, Any] | None) -> Iterator[Provider]:
-    """A read-only provider with a saved state, or an empty one."""
+    """Yield a read-only provider that has loaded `state`, or is empty if `state` is None."""
     with closing(Provider()) as provider:
         provider.read_only = True
         if state is not None:

@@ -41,7 +41,7 @@ class Connect:
     options: dict[str, Any]
 
     def __call__(self, **headers: str) -> httpx.AsyncClient:
-        """A client, open until the site is closed."""
+        """Return a client with these default headers, which is closed together with `stack`."""
         client = httpx.AsyncClient(headers=headers, **self.options)
         self.stack.push_async_callback(client.aclose)
         return client
@@ -54,7 +54,7 @@ class Connect:
 
 
 class MovedClock:
-    """The time of platforms in this process. It runs on, but can be set and stopped."""
+    """An adjustable clock for the platforms in this process, which runs in real time unless it is stopped."""
 
     ahead_ms = 0
     _stopped_ms: int | None = None
@@ -69,11 +69,11 @@ class MovedClock:
         self.ahead_ms = now_ms - time.time_ns() // 1_000_000
 
     def stop(self, at_ms: int | None = None) -> None:
-        """Stay at this time, or at the present one, until `set` is called. No work becomes due meanwhile."""
+        """Freeze the clock at `at_ms`, or now, until `set` is called. No work becomes due meanwhile."""
         self._stopped_ms = at_ms or self.now_ms()
 
     async def later(self, seconds: float) -> None:
-        """Let time pass at once."""
+        """Advance the clock without waiting."""
         self.ahead_ms += round(seconds * 1000)
 
 
@@ -89,7 +89,7 @@ async def moved_clock() -> AsyncIterator[MovedClock]:
 
 
 def config_of(directory: Path, more: str = "") -> Config:
-    """The configuration of a platform with its data in `directory / "data"`."""
+    """Write and load the configuration of a platform whose data is in `directory / "data"`."""
     file = directory / "veltrix.toml"
     file.write_text(f'[http]\npublic_url = "{URL}"\n[data]\ndirectory = "{directory / "data"}"\n{more}')
     (directory / "data").mkdir(mode=0o700, exist_ok=True)
@@ -97,7 +97,7 @@ def config_of(directory: Path, more: str = "") -> Config:
 
 
 async def new_key(config: Config, organizer: str, scopes: Sequence[Scope]) -> str:
-    """An API key of a platform that does not run yet."""
+    """Create an API key directly in the database of a platform that has not started yet."""
     stored, key = new_api_key(organizer, scopes, SystemEntropy(), SystemClock())
     access = SqlAccess(await AccessFile.open(config.data.directory / "access.db"))
     await access.add(stored)
@@ -107,7 +107,7 @@ async def new_key(config: Config, organizer: str, scopes: Sequence[Scope]) -> st
 
 @asynccontextmanager
 async def clients(**options: Any) -> AsyncIterator[Connect]:
-    """Makes clients, and closes them at the end."""
+    """Yield a client factory, and close its clients on exit."""
     async with AsyncExitStack() as stack:
         yield Connect(stack, options)
 
@@ -146,14 +146,14 @@ async def run_in_cluster(config: Config, *kinds: Kind) -> AsyncIterator[Connect]
 
 
 def spooled(config: Config) -> dict[str, str]:
-    """The mails that were sent, by their notices."""
+    """Return the text of each mail in the spool directory by its notification id."""
     assert config.notification.spool_directory is not None
     return {path.stem: path.read_text("utf-8") for path in config.notification.spool_directory.glob("*.eml")}
 
 
 @asynccontextmanager
 async def empty_platform(directory: Path) -> AsyncIterator[tuple[RemotePlatform, MovedClock]]:
-    """An empty platform, whose clock can be moved."""
+    """Run a platform without data, and yield a connection to it and its adjustable clock."""
     async with external_services() as external, moved_clock() as clock:
         config = config_of(directory, external.settings)
         keys = {organizer: await new_key(config, organizer, FULL_SCOPES) for organizer in ("acme", "beta")}

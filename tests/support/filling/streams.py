@@ -1,22 +1,23 @@
-"""Lets a client in this process read the beginning of an event stream."""
+"""Lets an in-process HTTP client read the first event of a Server-Sent Events stream."""
 
 from contextlib import suppress
 from typing import Any
 
 
 class _StreamEnded(BaseException):
-    """Leaves a stream's handler as a cancellation would, past the application's error handling."""
+    """Aborts a stream's handler. Like a cancellation, it bypasses the application's error handling."""
 
 
 class FirstEventOnly:
-    """An application whose event streams end after one event: `ASGITransport` waits for a whole response."""
+    """An ASGI wrapper that ends streams after one event, because `ASGITransport` awaits the whole
+    response.
+    """
 
     def __init__(self, app: Any) -> None:
         self._app = app
         self.paths = app.paths
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        """Answer a request."""
         is_stream = False
 
         async def send_until_first_event(message: dict[str, Any]) -> None:

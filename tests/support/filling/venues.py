@@ -9,6 +9,9 @@ from tests.support.filling.platform import RemotePlatform
 from tests.support.slots import item
 
 HALL = "= Stalls\n[front]\nbest B\nA-B: 1-3 _ 4-6\nC: 1w 2c 3-4 5-6x\n= Balcony\n[back]\nA: 1-3/2\nB: 2-1"
+"""A seating plan in Veltrix's text format: `=` starts a section, and `[…]` names the pool of the next
+rows.
+"""
 
 
 def _category(key: str, price_minor: int, *pools: str, **fields: Any) -> dict[str, Any]:
@@ -35,21 +38,28 @@ async def _opera(platform: RemotePlatform) -> str:
         returning=True,
     )
     for name in ("Wilma Wish", "Wolf Wish"):
-        late = await platform.guest(
+        second_buyer = await platform.guest(
             event, name, {"category": "front", "spot": "Stalls/A/1"}, payment="at_door"
         )
-    assert late["seats"][0]["wished_spot"], late
-    payment = {"registration": late["id"], "amount_minor": 3000, "scan_id": "payment-1", "terminal": True}
+    assert second_buyer["seats"][0]["wished_spot"], second_buyer
+    payment = {
+        "registration": second_buyer["id"],
+        "amount_minor": 3000,
+        "scan_id": "payment-1",
+        "terminal": True,
+    }
     await platform.api("door", "POST", f"/v1/events/{event}/door-payments", payment)
-    party = await platform.guest(event, "Greta Group", *["back"] * 3, payment="transfer")
-    await platform.act(party["id"], "payments", {"amount_minor": 8100, "source": "transfer"}, who="acme")
-    await platform.act(party["link"], "cancel", {"seat": party["seats"][2]["number"]})
-    platform.example("", ref=party["link"])
+    group_order = await platform.guest(event, "Greta Group", *["back"] * 3, payment="transfer")
+    await platform.act(
+        group_order["id"], "payments", {"amount_minor": 8100, "source": "transfer"}, who="acme"
+    )
+    await platform.act(group_order["link"], "cancel", {"seat": group_order["seats"][2]["number"]})
+    platform.example("", ref=group_order["link"])
     return event
 
 
 async def _box_office(platform: RemotePlatform, event: str) -> None:
-    """Sales in cash and by card, a reservation, a returned ticket, and an undone sale."""
+    """Create sales in cash and by card, a reservation, a returned ticket, and an undone sale."""
     path = f"/v1/events/{event}"
 
     async def sell(scan_id: str, *categories: str, **fields: Any) -> Any:
@@ -66,7 +76,7 @@ async def _box_office(platform: RemotePlatform, event: str) -> None:
 
 
 async def _festival(platform: RemotePlatform) -> None:
-    """An invoiced workshop is swapped, somebody waits for a tour, and a booked slot and day are cancelled."""
+    """Create a festival with a swapped workshop, a waitlisted tour, and a cancelled slot and day."""
     event = await platform.event(
         "acme",
         "festival",

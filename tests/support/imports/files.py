@@ -34,7 +34,7 @@ def ndjson(*rows):
 
 
 async def preview(platform, event, content, kind="text/csv", **options):
-    """The upload and the response to its preview, with the columns as suggested."""
+    """Upload a file and preview its import with the suggested columns. Return both response bodies."""
     path = f"/v1/events/{event}/uploads"
     upload = (await platform.organizer.post(path, content=content, headers={"content-type": kind})).json()
     columns = {column["column"]: column["field"] for column in upload["columns"] if column["field"]}
@@ -43,5 +43,5 @@ async def preview(platform, event, content, kind="text/csv", **options):
 
 
 async def report_of(platform, job):
-    """The rows of a job's report."""
+    """Return the rows of an import job's report."""
     return (await platform.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]

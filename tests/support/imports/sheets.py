@@ -19,14 +19,14 @@ Table = Sequence[Sequence[Any]]
 def delimited(
     table: Table, separator: str = ",", line_end: str = "\r\n", quoting: Any = csv.QUOTE_MINIMAL
 ) -> str:
-    """The table as text with separators."""
+    """Return the table as CSV text."""
     text = io.StringIO()
     csv.writer(text, delimiter=separator, lineterminator=line_end, quoting=quoting).writerows(table)
     return text.getvalue()
 
 
 def xlsx(*tables: Table) -> bytes:
-    """A workbook with a sheet for each table."""
+    """Return an XLSX workbook with one sheet per table."""
     content = io.BytesIO()
     book = xlsxwriter.Workbook(content, {"in_memory": True, "default_date_format": "yyyy-mm-dd"})
     for table in tables:
@@ -42,7 +42,10 @@ def xlsx(*tables: Table) -> bytes:
 
 
 def ods(table: Table, *, empty_rows_after: int = 0, shown: Mapping[Any, str] | None = None) -> bytes:
-    """A workbook as LibreOffice writes it, also with the empty rest of the sheet as one repeated row."""
+    """Return an ODS workbook. `shown` maps numbers to their displayed text.
+
+    `empty_rows_after` appends one repeated empty row, which is how LibreOffice pads a sheet.
+    """
     rows = "".join(
         f"<table:table-row>{''.join(_ods_cell(cell, shown or {}) for cell in row)}</table:table-row>"
         for row in table
@@ -50,14 +53,14 @@ def ods(table: Table, *, empty_rows_after: int = 0, shown: Mapping[Any, str] | N
     if empty_rows_after:
         rows += f'<table:table-row table:number-rows-repeated="{empty_rows_after}">'
         rows += '<table:table-cell table:number-columns-repeated="16384"/></table:table-row>'
-    names = "".join(
+    namespaces = "".join(
         f' xmlns:{short}="urn:oasis:names:tc:opendocument:xmlns:{name}:1.0"'
         for short, name in (("office", "office"), ("table", "table"), ("text", "text"))
     )
     return _zipped(
         {
             "mimetype": ODS,
-            "content.xml": f'<?xml version="1.0"?><office:document-content{names}><office:body>'
+            "content.xml": f'<?xml version="1.0"?><office:document-content{namespaces}><office:body>'
             f'<office:spreadsheet><table:table table:name="Gäste">{rows}</table:table></office:spreadsheet>'
             "</office:body></office:document-content>",
             "META-INF/manifest.xml": '<?xml version="1.0"?><manifest:manifest '
@@ -76,7 +79,7 @@ def _ods_cell(cell: Any, shown: Mapping[Any, str]) -> str:
 
 
 def sparse_xlsx(last: str = "XFD1048576") -> bytes:
-    """A small workbook whose only cells are the first and the last one of the sheet."""
+    """Return a small workbook that has values only in the cells A1 and `last`."""
     cells = {"A1": "1", last: "1048576"}
     rows = "".join(f'<row r="{row}"><c r="{name}"><v>1</v></c></row>' for name, row in cells.items())
     return _workbook(f"<sheetData>{rows}</sheetData>".encode())
@@ -94,7 +97,7 @@ def bomb_xlsx(unpacked_bytes: int, *, declared: bool = True) -> bytes:
 
 
 def _workbook(sheet: bytes) -> bytes:
-    """A workbook whose only sheet has this content."""
+    """Return an XLSX workbook whose only sheet has this XML content."""
     main = b"http://schemas.openxmlformats.org/spreadsheetml/2006/main"
     with zipfile.ZipFile(io.BytesIO(xlsx([[]]))) as archive:
         parts: dict[str, str | bytes] = {name: archive.read(name) for name in archive.namelist()}
@@ -111,5 +114,5 @@ def _zipped(parts: dict[str, str | bytes]) -> bytes:
 
 
 def column(rows: Iterable[dict[str, Any]], name: str) -> list[Any]:
-    """One member of each row."""
+    """Return the value of the field `name` from each row."""
     return [row.get(name) for row in rows]

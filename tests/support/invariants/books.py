@@ -1,4 +1,8 @@
-"""Builds histories of registrations and payments, for tests of the money invariants."""
+"""Builds histories of registrations and payments, for tests of the invariant checker `check_money`.
+
+A history is a list of facts: the state changes that an in-memory partition produces when it decides commands.
+Tests tamper with the last fact and expect a violation.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,7 @@ class Books:
         return self.add(self.partition.submit(body, getattr(self, "event", ""), **options))
 
     def add(self, judgement: Any) -> Fact:
-        """Keep the facts of a decision."""
+        """Append a decision's facts to the history, and return the last one."""
         offset, now_ms = judgement.decision.offset, judgement.decision.log_time_ms
         self.facts += [
             NumberedFact(

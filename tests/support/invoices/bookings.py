@@ -1,4 +1,4 @@
-"""Invoices for bookings of several dates."""
+"""Helpers for tests of invoices for a booking: orders for several dates that are placed and paid together."""
 
 from tests.support.invoices.business import COMPANY, SELLER
 from tests.support.payments.shop import eventually, send_payment_webhook, start_online_payment
@@ -7,7 +7,7 @@ from tests.support.series.priced_dates import PRICED
 
 
 async def invoices(platform, ref):
-    """Return `cancels` and the total of each invoice of a registration, given by link or id."""
+    """Return whether it is a credit note, and the total, for each invoice of a registration (link or id)."""
     client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.get(f"/v1/registrations/{ref}/invoices")
     assert response.status_code == 200, response.text

@@ -85,22 +85,22 @@ async def books(platform, month, *, files=True):
     started = await platform.organizer.post("/v1/invoice-books", json={"month": month, "files": files})
     assert started.status_code == 201, started.text
 
-    async def written():
+    async def is_done():
         job = (await platform.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
         return job["status"] == "done" and job
 
-    await eventually(written)
+    await eventually(is_done)
     return (await platform.organizer.get(f"/v1/jobs/{started.json()['id']}/file")).content
 
 
 async def workbook_rows(platform, month):
-    """The rows of each sheet of a month's workbook, without the headings."""
+    """Return the rows of each sheet of a month's accounting workbook, without the headings."""
     workbook = CalamineWorkbook.from_filelike(io.BytesIO(await books(platform, month, files=False)))
     return [workbook.get_sheet_by_name(name).to_python()[1:] for name in workbook.sheet_names]
 
 
 async def sheets_of_month(platform, month=""):
-    """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
+    """Return four sheets of a month's workbook: documents, money movements, sums and open invoices."""
     documents, money, _, sums, open_invoices, *_ = await workbook_rows(
         platform, month or f"{local_today():%Y-%m}"
     )

@@ -1,4 +1,6 @@
-"""Electronic invoices of all kinds, issued through the API, and a runner for official rule sets."""
+"""Issues sample electronic invoices (Factur-X XML) through the API, and validates them with Schematron
+rules.
+"""
 
 from contextlib import contextmanager
 from pathlib import Path
@@ -36,36 +38,40 @@ FRENCH_COMPANY = {"name": "Moteurs SARL", "postal_code": "75001", "city": "Paris
 
 @contextmanager
 def rule_set(stylesheet):
-    """A function that lists the rules of a compiled Schematron that a document breaks, warnings included."""
+    """Yield a function that lists a document's errors and warnings under a compiled Schematron rule set."""
     with saxonche.PySaxonProcessor(license=False) as processor:
         sheet = processor.new_xslt30_processor().compile_stylesheet(stylesheet_file=str(stylesheet))
 
-        def broken(xml):
+        def failed_rules(xml):
             report = sheet.transform_to_string(xdm_node=processor.parse_xml(xml_text=xml.decode()))
             return [
                 " ".join([failed.get("id", ""), *"".join(failed.itertext()).split()])
                 for failed in ElementTree.fromstring(report).iterfind(".//{*}failed-assert")
             ]
 
-        yield broken
+        yield failed_rules
 
 
 async def xml_documents(platform, registration):
-    """The XML of each invoice and credit note of a registration."""
+    """Return the XML of each invoice and credit note of a registration."""
     path = f"/v1/registrations/{registration}/invoices"
     listed = (await platform.organizer.get(path)).json()["items"]
     return [(await platform.organizer.get(f"{path}/{item['id']}/xml")).content for item in listed]
 
 
 def values(xml, path):
-    """The texts of the elements at a path without namespaces."""
+    """Return the text of each element at `path`, ignoring namespaces."""
     steps = "/".join(f"{{*}}{step}" for step in path.split("/"))
     return [element.text for element in ElementTree.fromstring(xml).iterfind(f".//{steps}")]
 
 
 async def documents_of_all_kinds(seller, buyers, rates):
-    """For each buyer, with two VAT rates and with none: an invoice that came with the order, its credit note
-    and replacement after a part was paid, and a paid one. Also one to be paid at the door."""
+    """Issue a variety of invoices and credit notes, and return their XML.
+
+    The first invoice is payable at the door. Then each buyer gets four documents, with two VAT rates and
+    again without VAT: an invoice issued with the order, its credit note and replacement after a partial
+    payment, and a paid invoice. Type code 380 is an invoice, and 381 a credit note.
+    """
     untaxed = {"key": "std", "title": "Standard", "price": {"amount_minor": 11_900, "currency": "EUR"}}
     food = {"title": "food", "amount_minor": 3_000, "tax_percent": rates[1]}
     taxed = untaxed | {"tax_percent": rates[0], "tax_parts": [food]}

@@ -9,14 +9,14 @@ from tests.support.paths import ROOT
 
 
 def jars_of(project):
-    """The folder with the dependencies of the pom.xml in the folder `project`."""
+    """Return the folder with the JARs that `project`/pom.xml requires, downloading them if necessary."""
     pom = project / "pom.xml"
     jars = ROOT / ".engines" / f"{project.name}-{crc32(pom.read_bytes()):08x}"
     if not jars.exists():
         if not shutil.which("mvn"):
             unavailable(f"{project.name}: that needs Maven (apt-get install maven)")
-        new = jars.with_suffix(".new")
+        download_dir = jars.with_suffix(".new")
         copy = ["mvn", "--batch-mode", "--quiet", f"--file={pom}", "dependency:copy-dependencies"]
-        subprocess.run([*copy, f"-DoutputDirectory={new}"], check=True, timeout=600)
-        new.rename(jars)
+        subprocess.run([*copy, f"-DoutputDirectory={download_dir}"], check=True, timeout=600)
+        download_dir.rename(jars)
     return jars

@@ -1,4 +1,6 @@
-"""Invoices with random content."""
+"""Generates invoices with random lines, parties and currencies, and lists sample names in non-Latin
+scripts.
+"""
 
 from msgspec import UNSET
 
@@ -6,6 +8,7 @@ from veltrix.domain.orders.registration import Invoice, InvoiceLine
 from veltrix.invoices.content import InvoiceBankAccount, InvoiceParty, InvoiceTexts
 
 RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]
+"""Combinations of VAT rates in basis points: 1,900 is 19%."""
 SELLER = InvoiceParty("Harbour & Sons", "Quay Street 1", "20457", "Hamburg", "DE", vat_id="DE123456788")
 SMALL = InvoiceParty("Small Club", "", "", "Hamburg", "DE", tax_number="22/815/08154")
 BUYERS = [
@@ -25,7 +28,9 @@ def any_line(random, number, rate):
 
 
 def any_invoice(random, currency=""):
-    """An invoice or a cancellation, paid or not, in any currency that has an electronic form."""
+    """Return a random invoice or credit note and its texts, in a currency that electronic invoices
+    support.
+    """
     rates = random.choice(RATES)
     lines = tuple(any_line(random, number, random.choice(rates)) for number in range(random.randint(1, 8)))
     cancels, total_minor = random.random() < 0.3, sum(line.price_minor * len(line.seats) for line in lines)

@@ -89,7 +89,7 @@ class Shop:
 
 @asynccontextmanager
 async def served_shop(settings: Any = FAST_SETTINGS) -> AsyncIterator[Shop]:
-    """A shop that is served on a loopback port."""
+    """Serve a new platform on a loopback port, and yield the wrapper that records its requests."""
     async with running_platform(settings) as platform:
         shop = Shop(platform)
         async with served_app(shop) as shop.url:

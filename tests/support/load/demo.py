@@ -11,7 +11,7 @@ LIMIT_S = 240.0
 
 
 def run(tmp_path, **options) -> tuple[int, str]:
-    """The demo's exit code and what it printed."""
+    """Run the demo with 60 people, and return its exit code and output."""
     console = Console(file=io.StringIO(), width=120)
     code = demo.run_demo(console, people=60, directory=tmp_path, **options)
     return code, console.file.getvalue()  # type: ignore[attr-defined] # it is the StringIO from above

@@ -21,22 +21,22 @@ class Faults:
     """The faults to inject. An integer n triggers the fault every n-th time, and 0 disables it."""
 
     oversell: bool = False
-    oversell_quietly: bool = False  # the pools' numbers look right
-    pools_lie: bool = False
-    double_duplicate: int = 0
-    double_person: bool = False
-    same_seat: int = 0
-    accept_other_body: bool = False
+    oversell_quietly: bool = False  # oversell, but report counts within the capacity
+    pools_lie: bool = False  # report one taken seat too few
+    double_duplicate: int = 0  # process a retried request again
+    double_person: bool = False  # ignore the limit of one registration per address
+    same_seat: int = 0  # reuse a ticket number
+    accept_other_body: bool = False  # accept a reused idempotency key with a different body
     other_answer_on_retry: bool = False
-    lose: int = 0
+    lose: int = 0  # acknowledge a registration without storing it
     swap_name: int = 0
     forget_cancel: bool = False
     offsets_fall: bool = False
     swap_offsets: int = 0
-    overtake: int = 0
+    overtake: int = 0  # confirm regardless of the capacity and the waitlist
     wrong_promotion: bool = False
     refuse_with_room: int = 0
-    undecided: int = 0
+    undecided: int = 0  # respond with 202 and a URL to poll
     undecided_forever: bool = False
     throttle: int = 0
     unavailable: int = 0
@@ -50,7 +50,7 @@ class Faults:
 
 @dataclass
 class Party:
-    """One registration."""
+    """A stored registration. `need` counts the seats that it requires from each capacity pool."""
 
     id: str
     offset: int
@@ -88,12 +88,12 @@ class FakeServer:
         return self.fault_counters[name] % n == 0
 
     def capacity(self, pool: str) -> int:
-        """A pool's capacity, as the decisions see it."""
+        """Return the capacity that decisions use, which the oversell faults double."""
         real: int = next(spec["capacity"] for spec in self.spec["pools"] if spec["key"] == pool)
         return real * 2 if self.faults.oversell or self.faults.oversell_quietly else real
 
     def taken(self) -> Counter[str]:
-        """Seats taken in each pool."""
+        """Return the number of confirmed seats in each pool."""
         taken: Counter[str] = Counter()
         for party in self.parties.values():
             if party.status == "confirmed":
@@ -101,17 +101,17 @@ class FakeServer:
         return taken
 
     def fits(self, need: Counter[str]) -> bool:
-        """Whether there is room."""
+        """Return whether every pool has enough free seats for `need`."""
         taken = self.taken()
         return all(taken[pool] + seats <= self.capacity(pool) for pool, seats in need.items())
 
     def is_short(self, demand: Counter[str], need: Counter[str]) -> bool:
-        """Whether a pool that both need has too few seats for the one who waits."""
+        """Return whether a pool in `need` has too few free seats for a waitlisted registration's `demand`."""
         taken = self.taken()
         return any(taken[pool] + demand[pool] > self.capacity(pool) for pool in need if pool in demand)
 
     def waiting(self) -> list[Party]:
-        """The waitlist in order of arrival."""
+        """Return the waitlisted registrations in arrival order."""
         parties = [party for party in self.parties.values() if party.status == "waitlisted"]
         return sorted(parties, key=lambda party: party.offset)
 
@@ -135,13 +135,17 @@ class FakeServer:
         for seat in body["seats"]:
             category = next(spec for spec in self.spec["categories"] if spec["key"] == seat["category"])
             need.update(category["pools"])
-        active = [p for p in self.parties.values() if p.email == email and p.status != "cancelled"]
+        active = [
+            existing
+            for existing in self.parties.values()
+            if existing.email == email and existing.status != "cancelled"
+        ]
         if self.one_per_email and active and not self.faults.double_person:
             return self.refused("already_registered", offset)
-        queue = self.strict and any(self.is_short(waiting.need, need) for waiting in self.waiting())
+        must_queue = self.strict and any(self.is_short(waiting.need, need) for waiting in self.waiting())
         if self.triggers("refuse_with_room"):
             return self.refused("full", offset)
-        if (self.fits(need) and not queue) or self.triggers("overtake"):
+        if (self.fits(need) and not must_queue) or self.triggers("overtake"):
             status = "confirmed"
         elif self.spec["waitlist"] is None or any(self.capacity(pool) < need[pool] for pool in need):
             return self.refused("full", offset)
@@ -181,7 +185,7 @@ class FakeServer:
 
     @staticmethod
     def refused(refusal: str, offset: int) -> tuple[int, Json]:
-        """A decided refusal."""
+        """Return the status and body for a refused command."""
         problem = {"type": f"urn:veltrix:problem:{refusal}", "title": refusal, "status": 409}
         return 409, {**problem, "refusal": refusal, "decision": {"partition": 0, "offset": offset}}
 
@@ -240,7 +244,7 @@ class FakeServer:
         return b"".join(json.dumps(row).encode() + b"\n" for row in rows)
 
     def seats(self) -> Json:
-        """The pools' numbers."""
+        """Return the availability response: capacity, taken and free seats of each pool."""
         taken = self.taken()
         pools = []
         for pool in self.spec["pools"]:
@@ -253,7 +257,7 @@ class FakeServer:
         return {"event": self.spec["id"], "as_of": as_of, "pools": pools, "waiting": len(self.waiting())}
 
     def answer(self, method: str, path: str, headers: Json, body: bytes) -> tuple[int, Json | bytes, Json]:
-        """Status, body and header fields for a request; status 0 resets, -1 never answers."""
+        """Return status, body and headers. Status 0 resets the connection, and -1 never responds."""
         path = path.partition("?")[0]
         if path.startswith("/v1/decisions/"):
             if self.faults.undecided_forever:
@@ -348,7 +352,7 @@ class HttpConnection(asyncio.Protocol):
 
 @asynccontextmanager
 async def serving(faults: Faults | None = None, **state):
-    """The server on a free port: yields it and its base URL."""
+    """Run the server on a free port, and yield it with its base URL."""
     server = FakeServer(faults or Faults(), **state)
     listener = await asyncio.get_running_loop().create_server(
         lambda: HttpConnection(server), "127.0.0.1", 0, backlog=1024

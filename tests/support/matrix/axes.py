@@ -29,7 +29,7 @@ from tests.support.matrix.sales import (
 CODE, CODE_USES = "SPRING-FAIR", 5
 FILE_QUESTION = "permit"
 UPLOAD = "the uploaded file"
-"""Stands for the answer that an upload returns."""
+"""A placeholder in answers, which is replaced by the reference to an uploaded file."""
 BILLING_ADDRESS = {
     "name": "Example Ltd",
     "street": "2 Road",
@@ -40,7 +40,7 @@ BILLING_ADDRESS = {
 
 
 class Way(StrEnum):
-    """How somebody gets a ticket or an extra."""
+    """A way to get a ticket or an extra (an add-on)."""
 
     CHECKOUT = auto()
     INVITATION = auto()
@@ -170,9 +170,11 @@ WAY_SETTINGS: dict[Way, Sale] = {
 
 @dataclass(frozen=True)
 class Interlude:
-    """What happens between the beginning of a way and its end, which is at `until`. The organizer applies
-    `change` to the event, which has had `plan` from the start. An interlude with `only_with` needs one of
-    those features, and is impossible with those in `not_with`."""
+    """Something that happens to the event while a person is getting tickets.
+
+    The event has the settings `plan` from the start. At the time `until`, the organizer applies `change`. The
+    interlude requires one of the features in `only_with`, if any, and excludes those in `not_with`.
+    """
 
     change: Sale = field(default_factory=Sale)
     plan: Sale = field(default_factory=Sale)
@@ -180,7 +182,7 @@ class Interlude:
     cancels_day: bool = False
     cancels_slot: bool = False
     postponed_by: timedelta = timedelta()
-    """The event is created so much earlier, and then rescheduled to the times that the model expects."""
+    """How much earlier the event is first scheduled, before it moves to the times that the model expects."""
     only_with: tuple[str, ...] = ()
     not_with: tuple[str, ...] = ()
 

@@ -33,6 +33,7 @@ DRAW_DELAY = timedelta(minutes=20)
 """The time between the interlude and the closing of a draw."""
 _SHARING_WAYS = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
 """The ways that support every feature."""
+# Random feature combinations per way and interlude, in a sampled run and in a full run.
 COMBINATIONS, COMBINATIONS_IN_FULL = 1, 10
 
 
@@ -51,6 +52,7 @@ class Cell:
 
     @cached_property
     def before(self) -> Sale:
+        """The event and order settings before the interlude."""
         parts = [*(FEATURES[name] for name in self.features), WAY_SETTINGS.get(self.way, Sale())]
         if self.way in DRAWS:
             parts.append(Sale(event={"draw": {"closes_at": (self.interlude.until + DRAW_DELAY).isoformat()}}))
@@ -58,6 +60,7 @@ class Cell:
 
     @cached_property
     def after(self) -> Sale:
+        """The event and order settings after the interlude."""
         return self.before | self.interlude.change
 
 

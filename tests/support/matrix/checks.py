@@ -1,4 +1,9 @@
-"""Assertions of the sales matrix: orders, mails, invoices, refunds and check-in must match the model."""
+"""Assertions of the combinatorial sales tests: orders, mails, invoices, refunds and check-in match the model.
+
+`shop` sends the requests of one test case (`shop.cell`), whose `way` is how the tickets are obtained.
+`outcome` is the result that `model.py` predicts. In the API, an order's `seats` are its tickets and add-ons
+(extras), and a `spot` is a reserved seat.
+"""
 
 import re
 from datetime import UTC, datetime
@@ -32,6 +37,7 @@ def tickets_of(order: Json) -> list[Json]:
 
 
 def amount(name: str, *orders: Json) -> int:
+    """Return the sum of the payment field `<name>_minor` over the orders."""
     return sum(order.get("payment", {}).get(f"{name}_minor", 0) for order in orders)
 
 

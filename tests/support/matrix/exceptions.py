@@ -1,5 +1,6 @@
 """Lists how each way to get tickets (import, box office, waitlist and so on) differs from the checkout.
 
+The model of the combinatorial sales tests (`model.py`) applies these differences to its expected outcome.
 Every row is a product decision, never a known bug.
 """
 
@@ -19,8 +20,10 @@ from tests.support.matrix.axes import (
 
 
 class Policy(Enum):
-    """A reason for which the checkout refuses, and which a way may override. Facts, such as a cancelled day
-    or a lack of room, are not here, so that no row can override them."""
+    """A sales restriction that the checkout enforces, and that another way may ignore.
+
+    Hard limits, such as a cancelled day or a sold-out event, are omitted so that no row can override them.
+    """
 
     SALE_PERIOD = auto()
     TYPE_SALE_PERIOD = auto()
@@ -56,14 +59,14 @@ class Rule(Enum):
 
 @dataclass(frozen=True)
 class Lacks:
-    """The way's request has no such field. The API must refuse the field, and not ignore it."""
+    """A field that the way's request does not support. The API must reject it rather than ignore it."""
 
     field: str
 
 
 @dataclass(frozen=True)
 class Excludes:
-    """The way cannot be set up with this feature or interlude. The API must refuse the set-up."""
+    """A feature or event change (interlude) that the API must refuse to combine with the way."""
 
     name: str
 
@@ -87,7 +90,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     ),
     ("An amount that was received is recorded as stated.", (Way.ALREADY_PAID,), (Rule.STATED_PRICE,)),
     (
-        "The box office serves whoever stands there, also after the online sale.",
+        "The box office sells to anybody present, even after the online sale has ended.",
         (Way.BOX_OFFICE,),
         (
             Policy.SALE_PERIOD,
@@ -156,36 +159,44 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
         (Way.TICKET_TRANSFER,),
         (Rule.FORGETS_ANSWERS, Rule.RETURN_KEEPS_DISCOUNTS),
     ),
-    ("A transfer gives out no place.", (Way.TICKET_TRANSFER,), (Policy.BEGUN_SLOT, Policy.PAST_PERIOD)),
+    (
+        "A ticket transfer allocates no new seat.",
+        (Way.TICKET_TRANSFER,),
+        (Policy.BEGUN_SLOT, Policy.PAST_PERIOD),
+    ),
     (
         "The buyer is not there to choose again, so the order gets what can still be used.",
         (*WAITING_WAYS, *HOLDING_WAYS),
         (Rule.DROPS_LAPSED_PARTS,),
     ),
     (
-        "The price is settled, so a place of any price step will do.",
+        "The price is already fixed, so the seat may come from any price step.",
         (*APPROVALS, Way.PASS, *DATE_CHANGES),
         (Rule.NEXT_PRICE_STEP,),
     ),
     (
-        "Like the checkout's page, the box office goes on at the next price.",
+        "Like the checkout page, the box office switches to the next price step when one sells out.",
         (Way.BOX_OFFICE,),
         (Rule.NEXT_PRICE_STEP,),
     ),
-    ("No seat is kept for an order that waits.", (*APPROVALS, Way.WAITLIST, *DRAWS), (Rule.BEST_SEATS,)),
+    (
+        "A pending order cannot reserve a particular seat.",
+        (*APPROVALS, Way.WAITLIST, *DRAWS),
+        (Rule.BEST_SEATS,),
+    ),
     (
         "The request names only a type and a slot. Seats, extras and answers have requests of their own.",
         AMENDING_WAYS,
         (Policy.REQUIRED_ANSWER, *map(Lacks, ("spot", "addons", "timed_addons", "answers", "price_minor"))),
     ),
     (
-        "A code counts for the tickets with which it was entered.",
+        "An access code applies only to the tickets that were ordered with it.",
         (Way.ADDED_GUEST, Way.COMPANION),
         (Rule.NO_CODE_FOR_NEW_TICKET,),
     ),
     ("A change of type admits nobody new.", (Way.CHANGE_OF_TYPE,), (Policy.ORDER_LIMIT, Policy.INVITATION)),
     (
-        "The tickets have counted for their buyer all along.",
+        "The tickets already count towards the buyer's personal limit.",
         (Way.APPROVAL, Way.WAITLIST, Way.DRAW, Way.CHANGE_OF_TYPE, Way.ADDED_EXTRA, *DATE_CHANGES),
         (Policy.PERSONAL_LIMIT,),
     ),

@@ -1,7 +1,9 @@
-"""Computes the expected outcome of a test case (cell) of the sales matrix: the checkout's result and price,
-adjusted by the differences in `exceptions.py`.
+"""Computes the expected outcome of one test case (cell) of the combinatorial sales tests.
 
-The model follows the organizers' manual and imports nothing from Veltrix.
+A cell combines a way to get tickets, event features, and an interlude: a change to the event before the
+tickets are issued. The outcome is the checkout's result and price, adjusted by the way's differences in
+`exceptions.py`. A `seat` is the JSON of one ordered ticket. The model follows the organizers' manual and
+imports nothing from Veltrix.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ class Ticket:
 
 @dataclass(frozen=True)
 class Outcome:
-    """What the buyer has in the end, on each date. `refund_minor` is for returning the first ticket."""
+    """The expected tickets and total for each date. `refund_minor` is the refund for the first ticket."""
 
     tickets: tuple[Ticket, ...]
     total_minor: int
@@ -120,6 +122,9 @@ class Model:
         return any(violated[policy] for policy in violated.keys() - self._differences)
 
     def _usable_part(self, seat: Json) -> Json | None:
+        """Return the ticket without add-ons whose slot has lapsed, or None if the ticket itself is
+        unusable.
+        """
         if not any(map(self._is_day_usable, self._days(seat))):
             return None
         has_begun = self._interlude.until > DAYS[FIRST_DAY] + SLOT_DELAY

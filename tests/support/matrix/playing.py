@@ -1,4 +1,8 @@
-"""Runs test cases (cells) of the sales matrix concurrently in virtual time, each with its own event."""
+"""Runs the test cases (cells) of the combinatorial sales tests concurrently in virtual time.
+
+Each cell has its own event. It starts one way to get tickets, applies an interlude (a change to the event),
+finishes the purchase, and compares the result with the prediction of `model.py`.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -28,26 +32,26 @@ def wrong_cells(cells: Sequence[Cell]) -> list[str]:
 
 
 async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
-    client, faults = Client(transport), []
+    client, mismatches = Client(transport), []
     await client.request("PUT", "/v1/invoice-details", SELLER)
     await client.request("PUT", "/v1/payment-account", transport.provider.account)
     timelines = {cell: _play(Shop(client, cell)) for cell in cells}
-    waiting = dict.fromkeys(cells, transport.now())
+    resume_times = dict.fromkeys(cells, transport.now())
 
     async def resume(cell: Cell) -> None:
-        del waiting[cell]
+        del resume_times[cell]
         try:
             if moment := await anext(timelines[cell], None):
-                waiting[cell] = moment
+                resume_times[cell] = moment
         except (WrongCellError, RefusedError) as error:
-            faults.append(f"{cell}: {error}")
+            mismatches.append(f"{cell}: {error}")
 
-    while waiting:
-        earliest = min(waiting.values())
+    while resume_times:
+        earliest = min(resume_times.values())
         transport.skip(max(earliest - transport.now(), timedelta()))
         await asyncio.sleep(WORK_S)
-        await asyncio.gather(*(resume(cell) for cell, moment in waiting.items() if moment == earliest))
-    return sorted(faults) + transport.new_errors()
+        await asyncio.gather(*(resume(cell) for cell, moment in resume_times.items() if moment == earliest))
+    return sorted(mismatches) + transport.new_errors()
 
 
 async def _play(shop: Shop) -> Timeline:
@@ -86,7 +90,7 @@ async def _play(shop: Shop) -> Timeline:
 
 
 async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcome: Outcome) -> Timeline:
-    """The buyer reads the mail, pays, gets an invoice, returns one ticket, and comes with the other."""
+    """Check the buyer's mail, then pay, get an invoice, return one ticket, and check in with the other."""
     way, interlude = shop.cell.way, shop.cell.interlude
     dates = [shop.events.index(order["event"]) for order in orders]
     expect("dates with tickets", dates, [0, 1] if way is Way.SEVERAL_DATES else [0])

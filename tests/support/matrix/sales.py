@@ -1,6 +1,6 @@
 """Builds the API request bodies for an event and an order.
 
-Each test case of the sales matrix merges partial `Sale` objects into `BASE`.
+Each case of the combinatorial sales tests (see `axes.py`) merges partial `Sale` objects into `BASE`.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ SLOT_DELAY = timedelta(hours=3)
 """The offset of the ordered slot from the start of its day. It is not the earliest slot."""
 BEFORE_EVENT = datetime(2031, 3, 14, 10, tzinfo=UTC)
 TESTED, ORDINARY, NEXT_STEP = "tested", "ordinary", "regular"
-"""Ticket types. Features and interludes change only the tested one, which may have a next price step."""
+"""Ticket type keys: the type that test cases vary, a plain one, and the first one's next price step."""
 DONATION = "donation"
-"""If the event has this type, it replaces the first ticket of the party."""
+"""The key of a ticket type that, if the event has it, replaces the first ticket of the order."""
 PARTY_SIZE = 2
 
 
@@ -55,11 +55,12 @@ class Sale:
 
     @property
     def admits(self) -> int:
-        """How many people a tested or an ordinary ticket is for. The party and the quota count tickets."""
+        """The number of people that one ticket admits. `party` and `quota` count tickets, not people."""
         return self.ticket_type.get("admits", 1)
 
     @property
     def party(self) -> list[Json]:
+        """The request bodies of the ordered tickets."""
         seats = [self.seat] * PARTY_SIZE
         if self.mixed_party:
             seats[0] = {"category": ORDINARY} | select(self.seat, "spot")
@@ -87,7 +88,7 @@ class Sale:
         return body | {"days": periods, "programme": programme}
 
     def _with_equal_steps(self, body: Json) -> Json:
-        """As in the console, the next price step has the days, slots and questions of the first."""
+        """Give the next price step the days, slots and questions of the tested type, as the console does."""
         body = deepcopy(body)
         rows = (item["slots"] for item in body.get("programme", ()))
         for part in (*rows, *body.get("form", {}).get("questions", ())):
@@ -99,7 +100,7 @@ class Sale:
 
 
 def _merge(first: Any, second: Any) -> Any:
-    """Dictionaries are merged and lists joined. Any other value, including a tuple, is replaced."""
+    """Merge dictionaries and join lists. Any other value, including a tuple, is replaced."""
     if isinstance(first, dict) and isinstance(second, dict):
         return first | {key: _merge(first.get(key), value) for key, value in second.items()}
     if isinstance(first, list) and isinstance(second, list):

@@ -1,6 +1,7 @@
-"""One script of requests for each way to get tickets.
+"""The request scripts of the combinatorial sales tests, one for each way to get tickets.
 
-At a script's `yield`, the runner applies the interlude, such as a price change or a cancelled day.
+At a script's `yield`, the runner changes the event, for example by raising a price or cancelling a day. An
+order's `path` is its API path for the organizer, and `own_path` the one for the buyer.
 """
 
 import asyncio
@@ -125,7 +126,7 @@ async def companion(shop: Shop) -> Script:
 
 
 async def change_of_type(shop: Shop) -> Script:
-    """The order is unpaid, so that a cheaper ticket leaves no cancellation fee."""
+    """Change a ticket's type. The order is unpaid, so that the cheaper type causes no cancellation fee."""
     order = await shop.order(
         seats=[select(shop.sale.party[0], "category"), {"category": ORDINARY}], payment="at_door"
     )

@@ -1,4 +1,8 @@
-"""Organizer and buyer requests for the event of one test case (cell) of the sales matrix."""
+"""Sends the organizer's and the buyer's requests for one test case (cell) of the combinatorial sales tests.
+
+A cell combines a way to get tickets, event features, and an interlude: a change to the event before the
+tickets are issued.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ class Mail:
 
 
 class Client:
-    """Access to a platform that the cells of one run share."""
+    """An API client and mail reader that all cells of a run share."""
 
     def __init__(self, transport: Transport) -> None:
         self.transport = transport
@@ -213,7 +217,9 @@ class Shop:
         return json.loads(text)
 
     async def order(self, event: str = "", seats: list[Json] | None = None, **fields: Any) -> Json:
-        """Returns the registration, with its `path` for the organizer and its `own_path` for the buyer."""
+        """Place an order and return it, with its `path` for the organizer and its `own_path` for the
+        buyer.
+        """
         body = await self.order_body(event, seats) | fields
         response = await self.post(f"/v1/events/{event or self.events[0]}/registrations", body, public=True)
         order = response["registration"]
@@ -228,7 +234,11 @@ class Shop:
         return order
 
     async def checkout_total(self, page: str, fields: Json) -> int | None:
-        """Return the total on the last page of the checkout, unless the checkout does not get that far."""
+        """Return the total on the checkout's last page, or None if that page is not reached.
+
+        In the form, `n.<type>` is a ticket count, and `s<index>.` prefixes one person's fields, among which
+        `a.` is an add-on and `t.` an add-on's time slot.
+        """
         fields = fields | {"step": "details", "redraw": "details", "seats": len(self.sale.party)}
         fields |= Counter(f"n.{seat['category']}" for seat in self.sale.party)
         fields |= {"code": self.sale.order["access_code"]} if "access_code" in self.sale.order else {}

@@ -77,9 +77,11 @@ class MailAccountHarness:
         return page
 
     def sent(self) -> list[Any]:
+        """Return the mails that the organizer's SMTP server accepted."""
         return [message_from_bytes(mail[2], policy=policy.default) for mail in self.server.accepted]
 
     def files(self) -> list[Any]:
+        """Return the mails that the default transport wrote to files."""
         return [
             message_from_bytes(path.read_bytes(), policy=policy.default) for path in self.spool.glob("*.eml")
         ]

@@ -1,4 +1,4 @@
-"""Bounce messages and complaints, as mail servers write them."""
+"""Builds bounce messages and spam complaints in the formats that mail servers send."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from email.mime.text import MIMEText
 from typing import Any
 
 NOTICE = "ntc_" + "cd" * 16
+"""The id of the notification that bounced, which is part of the original mail's Message-ID."""
 
 
 def status_part(*groups: dict[str, str]) -> email.message.Message:
@@ -45,7 +46,10 @@ def empty_report(kind: str) -> MIMEMultipart:
 
 
 def dsn(*groups: dict[str, str], to: str = "no-reply@tickets.example", **options: Any) -> bytes:
-    """Build a delivery status notification (a bounce)."""
+    """Build a delivery status notification (a bounce).
+
+    `back=False` omits the original mail, and `whole=False` attaches only its headers.
+    """
     report = empty_report("delivery-status")
     report["From"], report["To"] = "MAILER-DAEMON@mx.example", to
     report["Subject"] = "Undelivered Mail Returned to Sender"

@@ -46,7 +46,7 @@ class MessageHarness:
         )
 
     async def register(self, name: str, **fields: Any) -> str:
-        """Register somebody; returns the registration's id."""
+        """Register a person and return the registration's id."""
         response = await self.platform.register(self.event, person(name, **fields))
         return response.json()["registration"]["id"]
 
@@ -67,13 +67,16 @@ class MessageHarness:
         return state
 
     async def until(self, condition: Callable[[], Awaitable[bool]]) -> None:
-        """Give way to other tasks until the condition holds."""
+        """Poll until the condition holds."""
         async with asyncio.timeout(30):
             while not await condition():  # noqa: ASYNC110 - there is no event to await
                 await asyncio.sleep(POLL_S)
 
     def received_texts(self) -> dict[str, str]:
-        """Return the text of each delivered message, keyed by the local part of the address."""
+        """Return the text of each delivered message, keyed by the local part of the address.
+
+        Messages are recognized by "Ne", with which both subjects in `MESSAGE_TEXTS` start.
+        """
         mails = [(sent.recipient, parse_mail(sent.content)) for sent in self.mailbox.sent.values()]
         messages = [(to, mail) for to, mail in mails if str(mail.message["subject"]).startswith("Ne")]
         assert len(dict(messages)) == len(messages), "nobody gets a message twice"

@@ -1,4 +1,8 @@
-"""Steps of the random payment scenarios for approvals, draws, waitlists and overdue bank transfers."""
+"""Steps of the random payment scenarios for approvals, draws (lotteries), waitlists and overdue transfers.
+
+Each step sends requests through `player`, makes its random choices with `choose`, and may return invariant
+violations. `require` skips a step that is impossible in the current state.
+"""
 
 import re
 from datetime import timedelta
@@ -10,6 +14,7 @@ from tests.support.money_stories.steps import Chooser, require
 from tests.support.money_stories.ticket_steps import PURCHASES_MAX
 
 PARTIES = ("std", "std std", "std std", "kid kid std", "vip std kid")
+"""The orders to choose from, as space-separated ticket type keys."""
 
 
 async def order_party(player: Player, choose: Chooser):

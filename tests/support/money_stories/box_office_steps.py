@@ -1,6 +1,8 @@
 """Box office steps of the random payment scenarios.
 
-Buyers give an e-mail address, so that later steps can act as them.
+Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
+with `choose`, and may return invariant violations. `require` skips a step that is impossible in the current
+state. Buyers give an e-mail address, so that later steps can act as them.
 """
 
 from tests.support.money_stories.laws import Law, Violation

@@ -33,7 +33,7 @@ BASE_URL = "http://house.example.org"
 POLL_ROUND_S = 1.3 * limits.JOB_POLL_S
 """Every worker looks for due work within this time."""
 QUIET_S = limits.INVOICE_QUIET_S + 1
-"""The longest that work is put off on purpose, except for daily checks."""
+"""The longest intentional delay of background work, except for daily checks."""
 SETTLE_ROUNDS_MAX = 30
 STORY_MAX_S = 10 * 365 * 86_400
 
@@ -69,7 +69,7 @@ class ErrorLog(logging.Handler):
 
 
 class InProcessTransport:
-    """Registration, processing and notification on memory adapters. Mails have no attachments."""
+    """A transport to all three services, which run on in-memory adapters. Mails have no attachments."""
 
     organizer = "acme"
     can_skip_time = True
@@ -120,7 +120,7 @@ class InProcessTransport:
         await self._platform.stop_processing()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
-        """Calls the application directly, because an HTTP client would cost more than most requests."""
+        """Call the ASGI application directly, because an HTTP client would cost more than most requests."""
         await asyncio.sleep(0.002)  # as on a network, no two requests have the same timestamp
         path, _, query = path.partition("?")
         fields = {"host": "house", "content-length": str(len(body)), **headers}
@@ -141,8 +141,11 @@ class InProcessTransport:
         return Response(start["status"], b"".join(part.get("body", b"") for part in parts))
 
     async def settle(self) -> None:
-        """The platform is idle when a quiet period has passed without a command, a mail or a request to
-        the provider, and no refund waits for Mollie's hour between equal ones."""
+        """Advance time until the platform is idle.
+
+        It is idle once `QUIET_S` passes without a command, a mail or a write to the provider. Mollie rejects
+        an identical refund for an hour, so that hour is skipped after such a rejection.
+        """
         await asyncio.sleep(POLL_ROUND_S)
         for _ in range(SETTLE_ROUNDS_MAX):
             before = await self._activity()

@@ -1,7 +1,9 @@
 """The invariants (laws) of the random payment scenarios (stories).
 
 Each check yields `Violation`s. `world` records what really happened to the money, and `snapshot` what the
-platform reports.
+platform reports. A purchase groups a buyer with everybody who later received their tickets. The accounting
+journal moves money between accounts called pots, such as `price`, `owed` (to be refunded), `undecided`
+(awaiting the organizer's refund decision) and `outside` (the payer's side).
 
 `STANDING_LAWS` are checked after every step, once the platform is idle. Individual steps call the other
 checks to compare the state before and after.
@@ -346,7 +348,7 @@ def visits_are_conserved(player: Player) -> Violations:
 
 
 def _may_be_forfeited(player: Player, visits: list[Registration]) -> int:
-    """A cancelled visit must return to the pass only if its whole price would be refunded."""
+    """Count the cancelled visits that need not return to the pass, because they are not fully refundable."""
     cancelled = [
         visit for visit in visits if not visit.tickets and not visit.data["seats"][0].get("passed_on")
     ]

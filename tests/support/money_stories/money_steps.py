@@ -1,4 +1,10 @@
-"""Steps of the random payment scenarios: payments, refunds, invoices and the passing of time."""
+"""Steps of the random payment scenarios: payments, refunds, invoices and the passing of time.
+
+Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
+with `choose`, and may return invariant violations. `require` skips a step that is impossible in the current
+state. `player.world` records the real movements of money, and `player.snapshot` what the platform reports. A
+question is a bank transfer that the platform could not match to an order.
+"""
 
 import math
 from datetime import timedelta
@@ -69,7 +75,7 @@ async def pay_open_page(player: Player, choose: Chooser):
 
 
 async def buy_parking(player: Player, choose: Chooser):
-    """A new holder adds something to a paid ticket, and pays it with their own card."""
+    """Let the recipient of a paid ticket add a parking space and pay for it with their own card."""
     require(player.setup.kind != "pass")
     actor = choose(
         actor
@@ -89,7 +95,7 @@ async def buy_parking(player: Player, choose: Chooser):
 
 
 async def refund_card(player: Player, choose: Chooser):
-    """The organizer refunds a part of an online payment as a discount."""
+    """Refund part of an online payment as a discount."""
     require(player.world.cards)
     actor = choose(actor for actor in player.organizer() if actor.registration.amount("paid"))
     payments = (await player.read(f"{actor.path}/online-payments"))["items"]
@@ -149,7 +155,7 @@ async def handle_failed_refund(player: Player, choose: Chooser):
 
 
 async def _compensate(player: Player, payment: str) -> None:
-    """The organizer pays out what the product lists as owed of a payment's failed refunds."""
+    """Repay a payment's failed refunds outside the provider, and mark them as returned."""
     refunds = [refund for refund in player.snapshot.failed_refunds.values() if refund["payment"] == payment]
     payer, amount_minor = player.world.card_payer(payment), sum(refund["amount_minor"] for refund in refunds)
     player.narrate(f"The organizer returns the failed {euros(amount_minor)} to {payer} in another way.")
@@ -162,7 +168,7 @@ async def _compensate(player: Player, payment: str) -> None:
 
 
 async def pay_by_bank(player: Player, choose: Chooser):
-    """A transfer arrives, and the organizer uploads a statement: with this row, or with all so far."""
+    """Make a bank transfer, and upload a statement with either this transfer or all transfers so far."""
     late = choose.chance(8)
     actor = choose(
         actor
@@ -180,7 +186,7 @@ async def pay_by_bank(player: Player, choose: Chooser):
     reference = registration.data["payment"]["reference"]
     text = f"{reference} {'our' if shared else 'my'} tickets"
     row = BankTransfer(payer, name, payer.accounts[shared], player.transport.now().date(), amount_minor, text)
-    # A row that is like an earlier one in everything is a new transfer only if the statement has both.
+    # A row identical to an earlier one counts as a new transfer only if the statement has both.
     overlapping = choose.chance(4) or row in bank.incoming
     player.world.paid_for[reference] = registration.id
     account = "a shared" if shared else "their own"
@@ -191,8 +197,10 @@ async def pay_by_bank(player: Player, choose: Chooser):
 
 
 async def pay_after_transfer(player: Player, choose: Chooser):
-    """A previous holder pays with the reference that they had, from an account in another name: all that is
-    unpaid of their order, or else what they were asked for."""
+    """Let a former ticket holder pay with their old reference, from an account in another name.
+
+    The amount is the unpaid part of their orders, or else the amount that was due before the ticket transfer.
+    """
     payer, asked = choose(player.world.asked.items(), lambda option: option[0])
     del player.world.asked[payer]
     journal = {row["order"] for row in player.snapshot.journal}
@@ -339,7 +347,7 @@ async def record_payment(player: Player, choose: Chooser):
 
 
 async def undo_mistake(player: Player, choose: Chooser):
-    """The last payment recorded by hand never arrived. The organizer notices before anything is refunded."""
+    """Reverse the last manually recorded payment as a mistake, provided that nothing was refunded since."""
     world = player.world
     payment = choose(world.cash[-1:], lambda _: "the last")
     require(world.refunded_for(payment.payers[0].purchase) == payment.refunded_minor)
@@ -439,14 +447,14 @@ async def ask_for_invoice(player: Player, choose: Chooser):
     person, for_company = actor.person, not choose.chance(3)
     actor.purchase.invoice_requested = True
 
-    def of_others() -> dict[str, int]:
+    def invoiced_to_others() -> dict[str, int]:
         return {
             name: minor
             for name, minor in player.snapshot.invoiced(actor.purchase).items()
             if name != str(person)
         }
 
-    before = of_others()
+    before = invoiced_to_others()
     player.narrate(f"{actor} asks for an invoice{' for their company' * for_company}.")
     await player.act(
         person,
@@ -454,10 +462,12 @@ async def ask_for_invoice(player: Player, choose: Chooser):
         {"buyer": person.company | ({} if for_company else {"name": person.name})},
     )
     await player.observe()
-    if of_others() != before:
+    if invoiced_to_others() != before:
         return [
             Violation(
-                Law.INVOICES, "a request changes another person's invoices", f"{before} became {of_others()}"
+                Law.INVOICES,
+                "a request changes another person's invoices",
+                f"{before} became {invoiced_to_others()}",
             )
         ]
     return None
@@ -496,8 +506,10 @@ async def close_months(player: Player, _choose: Chooser):
 
 
 async def settle_everything(player: Player, *, keep: bool) -> None:
-    """The organizer does all that the product lists, until nobody owes anything. `keep` is their decision
-    about cancelled tickets."""
+    """Complete the organizer's open tasks until nobody owes anything.
+
+    `keep` says whether the organizer retains or refunds the money for cancelled tickets.
+    """
     if not player.world.provider.has_balance:
         player.world.provider.top_up()
         await player.observe()

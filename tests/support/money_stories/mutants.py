@@ -27,6 +27,11 @@ SEEDS_SEARCHED = 500
 
 @dataclass(frozen=True)
 class MoneyMutant:
+    """A bug to inject.
+
+    `patch` replaces a text in a module, and the scenario of `seed` must then violate `law`.
+    """
+
     name: str
     law: Law
     seed: int
@@ -224,7 +229,7 @@ MUTANTS = (
 
 @contextmanager
 def planted(patch: Patch) -> Iterator[None]:
-    """Give the one function that the patch changes its changed code, so that no new process is needed."""
+    """Temporarily replace the code object of the patched function, so that no new process is needed."""
     module = importlib.import_module(patch.module)
     source = inspect.getsource(module)
     mutated = patch.apply_to(source)

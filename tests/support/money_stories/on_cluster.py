@@ -28,11 +28,13 @@ from veltrix.domain import limits
 POLL_S = 0.1
 JOB_POLL_S = 0.02
 QUIET_S = 0.3
-"""A published fact is only in the memory of registration processes until they store the work that it causes.
-If that takes longer, `resumes` notices it."""
+"""The time for which the backlog must stay empty before the cluster counts as idle.
+
+Follow-up work is briefly only in a process's memory. If it is stored later than this, `resumes` notices it.
+"""
 BUSY_POLL_MAX_S = 1.0
 DEADLINE_S = limits.SERIES_AGAIN_MS / 1000 + 2 * limits.SERIES_LOOK_S
-"""The longest recovery: that of a series whose process died just before it started the first job."""
+"""The longest recovery time, which a series needs if its process dies just before starting its first job."""
 UNDECIDED = (202, 429, 503)
 SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT": "4 s"}
 
@@ -60,8 +62,11 @@ class StripeAccounts(Double):
 
 
 class SharedCluster:
-    """What the stories on a cluster share. `servers` has the process that got each organizer's last change,
-    and so most likely runs the job that it started."""
+    """The cluster and the connections that all stories share.
+
+    `servers` maps each organizer to the process that received its last write request, and therefore most
+    likely runs the resulting job.
+    """
 
     def __init__(
         self,
@@ -105,10 +110,10 @@ async def open_shared_cluster(cluster: Cluster, killer: Killer) -> AsyncIterator
         adopted = "SELECT count(*) FROM ledger.partitions WHERE rules_version = $1"
         while await database.fetchval(adopted, limits.NEWEST_RULES) < PARTITIONS:  # noqa: ASYNC110 - no signal
             await asyncio.sleep(POLL_S)
-        stage = SharedCluster(cluster, killer, stripe, database, client)
+        shared = SharedCluster(cluster, killer, stripe, database, client)
         async with asyncio.TaskGroup() as group:
-            group.create_task(stage.watch_jobs())
-            yield stage
+            group.create_task(shared.watch_jobs())
+            yield shared
             killer.stop_killing()
 
 
@@ -117,25 +122,25 @@ class ClusterTransport:
 
     can_skip_time = False
 
-    def __init__(self, stage: SharedCluster, organizer: str, api_key: str, stripe: StripeDouble) -> None:
-        self._stage = stage
+    def __init__(self, shared: SharedCluster, organizer: str, api_key: str, stripe: StripeDouble) -> None:
+        self._stage = shared
         self.organizer, self.api_key, self.provider = organizer, api_key, stripe
         self._idle = Backlog((), 0)
         self._mails_read: set[str] = set()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
-        stage, is_new_change = self._stage, method != "GET"
+        shared, is_new_change = self._stage, method != "GET"
         async with asyncio.timeout(DEADLINE_S):
             while True:
-                server = await stage.killer.server()
+                server = await shared.killer.server()
                 if method != "GET":
-                    stage.servers[self.organizer] = server
+                    shared.servers[self.organizer] = server
                 if is_new_change:
-                    stage.killer.request_begins(server)
+                    shared.killer.request_begins(server)
                     is_new_change = False
                 with suppress(httpx.TransportError):
                     url = server.watch + path
-                    response = await stage.client.request(method, url, headers=headers, content=body)
+                    response = await shared.client.request(method, url, headers=headers, content=body)
                     if response.status_code not in UNDECIDED:
                         return Response(response.status_code, response.content)
                 await asyncio.sleep(POLL_S)

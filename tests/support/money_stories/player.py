@@ -26,7 +26,7 @@ REFUND_PERCENT = {"100 % refund": 100, "50 % refund": 50, "no refund terms": 0, 
 REFUND_HOURS = 24
 DISCOUNT_CODE = "SPRING-SALE"
 LIMITED_CODE, LIMITED_USES, LIMITED_PRICE = "FIRST-TWO", 2, 1111
-"""No other discount gives this price."""
+"""A code with limited uses. No other discount gives its price, so tickets bought with it can be counted."""
 VENUE_FEATURES = ("seats", "slots", "limited code", "box office")
 HALL_SEATS, SLOT_CAPACITY, TOUR_PRICE = 6, 4, 1200
 SLOTS = {"entry": ("entry/1", "entry/2"), "tour": ("tour/1", "tour/2")}
@@ -45,6 +45,7 @@ SELLER = {
 }
 LINK = re.compile(r'(?:/r/|"link":")([a-z0-9]{30,})')
 ORDER_LINK = "c1"
+"""The prefix of an order link, which a former holder keeps after transferring the tickets."""
 JOB_WAITS_MAX = 10
 
 
@@ -54,9 +55,12 @@ class ServerError(Exception):
 
 @dataclass(frozen=True)
 class Setup:
-    """`kind` is event, series, course or pass. `terms` is a key of `REFUND_PERCENT`. `admission` is one of
-    `ADMISSIONS` in stories that also have quantity discounts, late joiners and grace periods. `venue` has
-    some of `VENUE_FEATURES`."""
+    """The event settings of one story.
+
+    `kind` is event, series, course or pass. `terms` is a key of `REFUND_PERCENT`. `admission` is empty or one
+    of `ADMISSIONS`, which also enables quantity discounts, prorated prices and grace periods. `venue` is a
+    subset of `VENUE_FEATURES`.
+    """
 
     kind: str
     terms: str
@@ -77,7 +81,7 @@ class Setup:
 
 @dataclass
 class Actor:
-    """Acts on a registration: a person by a link, or the organizer (no `person`) by its id."""
+    """A person who acts on a registration through its link, or the organizer (no `person`) through its id."""
 
     person: Person | None
     ref: str
@@ -247,8 +251,11 @@ class Player:
         return self.snapshot
 
     async def open_links(self) -> None:
-        """Everybody opens all their links in the API. Where a purchase has several people, who could be
-        mixed up, they also read what else the links lead to."""
+        """Open every person's links through the API.
+
+        If a purchase involves several people, whose data could be mixed up, also read the related pages and
+        lists.
+        """
         events = {event.id: event for event in self.events}
         self.former_holders = []
         for person in self.world.people:
@@ -286,6 +293,7 @@ class Player:
         return [Actor(None, registration.id, registration) for registration in self.snapshot.registrations]
 
     async def make_books(self, month: str) -> Books:
+        """Export the accounting workbook of a month, and return it."""
         job = (await self.require("POST", "/v1/invoice-books", {"month": month, "files": False})).json
         for _ in range(JOB_WAITS_MAX):
             if job["status"] == "done":

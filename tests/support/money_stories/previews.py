@@ -1,4 +1,8 @@
-"""Steps of the random payment scenarios that compare a previewed amount with the amount in the journal."""
+"""Steps of the random payment scenarios that compare a previewed refund with the accounting journal.
+
+Each step sends requests through `player`, makes its random choices with `choose`, and returns invariant
+violations. `require` skips a step that is impossible in the current state. A pot is a journal account.
+"""
 
 import re
 from decimal import Decimal
@@ -21,6 +25,7 @@ def compare(action: str, shown: int, moved: int) -> list[Violation]:
 
 
 def _retained(player: Player, *payers: Person) -> int:
+    """Return how much of these payers' money (default: everybody's) is neither refunded nor owed to them."""
     return pot_balance(player.snapshot.entries(*payers or player.world.people), "price", "fee", "undecided")
 
 
@@ -51,9 +56,9 @@ async def return_ticket(player: Player, choose: Chooser):
     player.narrate(f"{actor} returns a {ticket['category']} ticket.")
     if not (await player.act(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
         return None
-    offset = pot_balance(player.snapshot.entries(before.holder), "disputed")
+    disputed_before = pot_balance(player.snapshot.entries(before.holder), "disputed")
     moved, violations = await _released(player, before.holder), []
-    moved -= pot_balance(player.snapshot.entries(before.holder), "disputed") - offset
+    moved -= pot_balance(player.snapshot.entries(before.holder), "disputed") - disputed_before
     after = player.snapshot.registration(before.id)
     prices = {seat["number"]: seat["price"] for seat in before.tickets}
     if option:
@@ -106,7 +111,7 @@ async def refund_everybody(player: Player, choose: Chooser):
 
 
 async def _run_action(player: Player, body: Json) -> int:
-    """Returns the refund that the preview showed. Repeats the action for orders that it skipped."""
+    """Run a bulk action, repeat it for skipped orders, and return the refund that its preview showed."""
     job = (await player.require("POST", f"/v1/events/{player.events[0].id}/actions", body)).json
     await player.settle()
     preview = await player.read(f"/v1/jobs/{job['id']}")

@@ -1,5 +1,9 @@
 """Steps of the random payment scenarios that happen at the payment provider: an empty balance, dashboard
 refunds, disputes, fees and payouts.
+
+`player.world.provider` is a test double of Stripe or Mollie. `choose` makes random choices, and `require`
+skips a step that is impossible in the current state. Clearing `parking_payer` disables the step
+`cancel_parking`, which needs a payment that is still intact.
 """
 
 from tests.payment_doubles.stripe import StripeDouble
@@ -45,7 +49,7 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
 
 
 async def dispute(player: Player, choose: Chooser):
-    """A bank takes the whole payment, even if some of it was refunded."""
+    """Open a dispute, which charges back the whole payment even if part of it was refunded."""
     world = player.world
     undisputed = [card for card in world.cards.items() if card[0] not in world.disputes]
     session, payer = choose(undisputed, lambda card: card[1])

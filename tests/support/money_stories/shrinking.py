@@ -8,8 +8,11 @@ from tests.support.money_stories.story import Story
 
 
 def shrink(story: Story, kind: tuple[Law, str], replay: Callable[[Sequence[Step]], Story]) -> Story:
-    """Remove one step after the other, the latest first, as long as this kind of violation remains. Then
-    begin again, because fewer steps may make others needless."""
+    """Return a shorter story that still violates the same invariant with the same symptom (`kind`).
+
+    Steps are removed one at a time, the last first. This repeats until nothing changes, because removing one
+    step may make others unnecessary.
+    """
     length = None
     while length != len(story.steps):
         length = position = len(story.steps)

@@ -1,4 +1,8 @@
-"""Reads the organizer's financial data through the API while the platform is idle."""
+"""Reads the organizer's financial data through the API, for the checks of the random payment scenarios.
+
+The checks compare this snapshot with `World`, the record of what really happened. The journal has two kinds
+of rows: charges, and entries that move money between accounts (pots).
+"""
 
 from __future__ import annotations
 
@@ -63,19 +67,23 @@ class Registration:
 
     @property
     def refundable(self) -> int:
-        """What is to be refunded, whether that is decided or not."""
+        """The overpaid amount, whether or not the organizer has decided to refund it."""
         return max(0, -self.amount("due"))
 
     @property
     def undecided(self) -> int:
+        """The amount that awaits the organizer's refund decision, less what the refund terms promise."""
         return self.amount("undecided") - self.amount("promised")
 
 
 @dataclass
 class Snapshot:
-    """`invoices` has invoices and credit notes by number, `questions` the unclear bank transfers by id.
-    Questions, failed refunds and bank refunds also have the `event` that lists them. `online` has the sums
-    of all events' online payments. `journal` has all rows, and `orders` each order that they name, by id."""
+    """The financial state that the platform reports at one moment.
+
+    `invoices` holds invoices and credit notes by number, and `questions` the unmatched bank transfers by id.
+    Questions, failed refunds and bank refunds have an added `event` key. `online` holds the totals of online
+    payments, `journal` all journal rows, and `orders` the orders of those rows by id.
+    """
 
     world: World
     registrations: list[Registration] = field(default_factory=list)
@@ -101,7 +109,7 @@ class Snapshot:
         return self.world.named(invoice["buyer"]["name"])
 
     def invoiced(self, purchase: Purchase) -> dict[str, int]:
-        """Invoices less credit notes, by the first name of their recipient."""
+        """Return the total of invoices less credit notes, by the first name of their recipient."""
         totals = dict[str, int]()
         for invoice in self.invoices.values():
             if (recipient := self.recipient(invoice)).purchase is purchase:
@@ -136,7 +144,7 @@ def pot_balance(entries: Iterable[Json], *pots: str) -> int:
 
 
 class UnreadableError(Exception):
-    """Data has lost its key. Stories erase nobody, and end before any retention period."""
+    """Personal data cannot be decrypted. This is a bug, since scenarios neither erase data nor outlast it."""
 
 
 def _require_readable(items: list[Json], encrypted_field: str) -> None:
@@ -200,7 +208,7 @@ async def _read_online_payments(
 
 @dataclass
 class Books:
-    """The books of a month: the job's result, and the workbook's rows by sheet."""
+    """A month's accounting export: the finished job and its XLSX workbook."""
 
     job: Json
     workbook: bytes

@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class Impossible(Exception):
-    """A step has nothing to choose from. Steps make all choices before they change anything."""
+    """Raised to skip a step that cannot run now. Steps make all their choices before changing anything."""
 
 
 @dataclass(frozen=True)
@@ -29,7 +29,7 @@ class Step:
 
 
 class Chooser:
-    """Draws choices at random, or repeats recorded ones. An option is known by its `label`."""
+    """A source of random or replayed choices. Each choice is recorded as the `label` of the chosen option."""
 
     def __init__(self, source: Random | Iterator[str]) -> None:
         self._source = source
@@ -58,5 +58,6 @@ Action = Callable[[Player, Chooser], Awaitable[Iterable[Violation] | None]]
 
 
 def require(condition: object) -> None:
+    """Skip the current step unless the condition holds."""
     if not condition:
         raise Impossible

@@ -74,7 +74,7 @@ WEIGHTS: dict[Action, float] = {
     money_steps.end_month: 2,
     money_steps.close_months: 3,
 }
-"""How often a step is drawn among those that are possible."""
+"""The relative frequency of each step, among those that are currently possible."""
 PROVIDER_WEIGHTS: dict[Action, float] = {
     provider_steps.empty_balance: 60,
     provider_steps.top_up: 8,
@@ -125,7 +125,7 @@ ADMISSION_WEIGHTS: dict[Action, float] = {
     previews.cancel_course: 30,
     previews.refund_everybody: 4,
 }
-"""For three stories in eleven, from `FIRST_ADMISSION_SEED` on."""
+"""Additional weights for three stories in eleven, from `FIRST_ADMISSION_SEED` on."""
 FIRST_ADMISSION_SEED = 32
 LATE_PAYER_WEIGHTS: dict[Action, float] = {
     money_steps.pay_online: 2,
@@ -141,8 +141,10 @@ VENUE_WEIGHTS: dict[Action, float] = {
     venue_steps.order_with_limited_code: 6,
 }
 FIRST_VENUE_SEED = 1000
-"""From here on, a story has each of `VENUE_FEATURES` with a chance of one half. Lower seeds keep their
-stories, because planted bugs depend on them."""
+"""The first seed whose story gets each of `VENUE_FEATURES` with a probability of one half.
+
+The stories of lower seeds stay unchanged, because `mutants.py` depends on them.
+"""
 THEMES = {
     "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
     "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
@@ -154,7 +156,7 @@ THEMES = {
 """Groups of steps whose interaction exposes bugs. Each story favours one theme."""
 THEME_FACTOR = 4
 LAST_STEP = money_steps.pay_after_transfer
-"""Ends every story in which it is possible."""
+"""The step that ends every story in which it is possible."""
 ACTIONS = {
     action.__name__: action
     for action in (
@@ -174,12 +176,15 @@ DRAWS_MAX = 300
 LATE_WORK_S = 30
 """How long to wait for late background work before reporting a violation."""
 IRREPARABLE = (Law.NO_ERRORS, Law.PRIVACY)
+"""The invariants whose violations late background work cannot repair."""
 
 
 @dataclass
 class Story:
-    """A story that was played, up to the first step that broke a law. `responses` counts how the product
-    answered each action: accepted, or with which problem."""
+    """The record of a story, up to the first step that violated an invariant (law).
+
+    `responses` counts the results of each action: "accepted", or the error code.
+    """
 
     seed: int
     setup: Setup

@@ -1,4 +1,9 @@
-"""Steps of the random payment scenarios that order, cancel, transfer and rebook tickets, and use passes."""
+"""Steps of the random payment scenarios that order, cancel, transfer and rebook tickets, and use passes.
+
+Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
+with `choose`, and may return invariant violations. `require` skips a step that is impossible in the current
+state. In the API, a `seat` is a ticket or an add-on, and a `card` is a multi-visit pass.
+"""
 
 import json
 import re
@@ -19,10 +24,11 @@ from tests.support.money_stories.world import STRANGER_IBAN, Person, euros
 
 PURCHASES_MAX = 3
 BASKETS = ("std", "std", "std, std", "std, std", "std+meal", "vip", "kid, std+meal", "vip, std, kid")
+"""The orders to choose from. Commas separate tickets, and `+` attaches an add-on."""
 
 
 async def order(player: Player, choose: Chooser):
-    """Registers for one event, books several occurrences, or buys a pass."""
+    """Register for one event, book several dates of a series, or buy a pass."""
     require(len(player.world.purchases) < PURCHASES_MAX)
     require(not any(entry.tickets for entry in player.snapshot.registrations) or choose.chance(10))
     kind, name = player.setup.kind, choose(player.world.unused_names()[:1])
@@ -48,7 +54,7 @@ async def order(player: Player, choose: Chooser):
         {"invoice": buyer.company} if with_invoice else {}
     )
     if kind == "pass":
-        body["answers"] = {"begin": True}  # before the time for a withdrawal is over
+        body["answers"] = {"begin": True}  # consent to start within the withdrawal period
     extras = ", with an invoice" * with_invoice + ", with a code" * with_code
     player.narrate(f"{buyer} orders {basket} at {' and '.join(map(str, events))}, to pay {method}{extras}.")
     if len(dates) > 1:
@@ -74,7 +80,7 @@ def _seats_of(basket: str) -> list[Json]:
 
 
 def _with_tickets(player: Player, choose: Chooser, *, of_cancelled_events: bool = False) -> Actor:
-    """Somebody who acts on a registration with tickets: mostly its holder."""
+    """Choose a registration with tickets, and who acts on it: usually its holder, sometimes the organizer."""
     actors = player.organizer() if choose.chance(3) else player.holders()
     return choose(
         actor
@@ -124,7 +130,7 @@ async def change_ticket(player: Player, choose: Chooser):
 
 
 def _released(player: Player, actor: Actor) -> int:
-    """A refund that waits for balance counts once, although provider and journal both have it."""
+    """Sum the sent and the approved refunds, counting those that are queued at the provider only once."""
     world, purchase = player.world, actor.purchase
     sent = world.refunded_for(purchase) - world.waiting_for_balance(*purchase.people)
     return sent + player.snapshot.decided_refunds(purchase)
@@ -145,7 +151,7 @@ async def cancel(player: Player, choose: Chooser):
 
 
 async def cancel_parking(player: Player, choose: Chooser):
-    """The parking space was paid by one person alone, so only they may be refunded."""
+    """Cancel a parking space, and check that nobody but the person who paid for it is refunded."""
     actor, seat = choose(
         (
             (actor, seat)
@@ -180,9 +186,9 @@ async def cancel_event(player: Player, choose: Chooser):
 
 
 async def transfer(player: Player, choose: Chooser):
-    """Passes on all tickets, one seat, or one seat through an offer."""
+    """Transfer all tickets to a new holder, or one ticket either directly or through an offer."""
     actor = _with_tickets(player, choose, of_cancelled_events=choose.chance(8))
-    # Holders are refused for a pass, so they seldom try.
+    # Holders may not transfer a pass, so try that only rarely.
     require(actor.person is None or "card" not in actor.registration.data or choose.chance(5))
     way = choose(["all tickets", "one seat", "an offer"])
     ticket = _seat(choose, actor.registration.tickets) if way != "all tickets" else None
@@ -287,7 +293,7 @@ def _with_first_address(player: Player) -> list[Actor]:
 
 
 async def correct_address(player: Player, choose: Chooser):
-    """A person's address turns out to be that of a stranger, who has all their links."""
+    """Correct a mistyped address, and check that the links mailed to it stop working."""
     actor = choose(_with_first_address(player))
     return await _correct_address(player, actor.person, actor.registration)
 
@@ -305,7 +311,7 @@ async def correct_former_address(player: Player, choose: Chooser):
 
 
 async def stranger_cancels(player: Player, choose: Chooser):
-    """The owner of a mistyped address tries to get the refund of a bank transfer, and the buyer complains."""
+    """Let the owner of a mistyped address cancel and claim the refund, then correct the address."""
     actor = choose(_with_first_address(player))
     person, registration, world = actor.person, actor.registration, player.world
     require(world.paid_by_bank(person) == world.paid_by(*person.purchase.people))
@@ -332,7 +338,7 @@ async def _correct_address(
         body = {"former_holder": {"order": former_order, "email": address}}
     if not (await player.act(None, f"/v1/registrations/{registration.id}", body, "PATCH")).ok:
         return None
-    player.sightings.clear()  # those mails were sent before anybody knew
+    player.sightings.clear()  # mails sent before the correction are no violation
     world.mistyped.add(person.addresses[-1])
     person.addresses.append(address)
     await player.settle()

@@ -26,7 +26,7 @@ class Response:
 
     @property
     def problem(self) -> str:
-        """The problem's code, or the status if the response is a page."""
+        """The error code of a JSON response, or else the HTTP status."""
         return self.json["type"].rpartition(":")[2] if self.content.startswith(b"{") else str(self.status)
 
 

@@ -42,10 +42,11 @@ def euros(amount_minor: int) -> str:
 
 @dataclass(eq=False)
 class Purchase:
-    """What one buyer ordered, and all that became of it through transfers and rebookings.
+    """One buyer's order, together with its later ticket transfers and rebookings.
 
-    `handed_back_minor` are refunds by hand, whose recipient the API does not name. `parking_payer` added and
-    paid the only parking space. `paid_elsewhere` are the categories that another product was paid for.
+    `handed_back_minor` sums the manual refunds, whose recipient the API does not name. `parking_payer` is the
+    person who added and paid the only parking space. `paid_elsewhere` lists the ticket types that were paid
+    in another ticketing system.
     """
 
     people: list[Person] = field(default_factory=list)
@@ -60,7 +61,7 @@ class Purchase:
 
 @dataclass(eq=False)
 class Person:
-    """A buyer or a later holder. `links` are those that they were given and that may still work."""
+    """A buyer or a later ticket holder. `links` are the private link tokens that the person received."""
 
     first_name: str
     purchase: Purchase
@@ -84,7 +85,7 @@ class Person:
 
     @property
     def accounts(self) -> tuple[str, str]:
-        """Their own account, and one that they share with a partner."""
+        """The IBANs of the person's own account and of one shared with a partner."""
         number = 100 + 2 * list(SURNAMES).index(self.first_name)
         return iban(number), iban(number + 1)
 
@@ -144,9 +145,11 @@ class Bank:
 
 @dataclass(eq=False)
 class CashPayment:
-    """Money that the organizer or a helper recorded. Nothing tells the product which of the `payers`, the
-    people of the purchase at that time, handed it over. `refunded_minor` is what the purchase had got back
-    by then."""
+    """A payment that the organizer or a door helper recorded manually.
+
+    Veltrix cannot know who paid, so `payers` lists everybody in the purchase at that time. `refunded_minor`
+    is the amount that had been refunded for the purchase by then.
+    """
 
     payers: tuple[Person, ...]
     registration: str
@@ -178,7 +181,7 @@ class World:
     paid_for: dict[str, str] = field(default_factory=dict)
     asked: dict[Person, dict] = field(default_factory=dict)
     disputes: dict[str, int] = field(default_factory=dict)
-    """How many refunds each disputed checkout had at that moment."""
+    """The number of refunds that each disputed checkout had when its dispute was opened."""
 
     @property
     def people(self) -> list[Person]:
@@ -208,7 +211,7 @@ class World:
         return (self.provider.payments[session] for session, payer in self.cards.items() if payer in people)
 
     def card_payer(self, payment_id: str) -> Person:
-        """Who made the online payment with this id of the product."""
+        """Return the person who made the online payment with this Veltrix id."""
         payers = {
             self.provider.payment_id(self.provider.payments[session]): payer
             for session, payer in self.cards.items()

@@ -1,7 +1,7 @@
-"""Runs `veltrix` in a process that dies as if by `kill -9` before a chosen change of a file.
+"""Runs a `veltrix` command and kills it, as `kill -9` would, just before its n-th change to a file.
 
-The processes are forks of one that has loaded everything, so hundreds of kills take seconds. `veltrix serve`
-stops once it has opened its files. `veltrix move` also dies before changes of the cluster.
+The processes are forked from a preloaded parent, so hundreds of kills take seconds. `veltrix serve` stops
+once it has opened its files. For `veltrix move`, writes to the cluster count as changes too.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class CommandResult:
 
 
 class _Countdown:
-    """Ends the process before the change with this number; 0 only counts."""
+    """A counter of changes that ends the process before change number `at`, or never if `at` is 0."""
 
     def __init__(self, at: int) -> None:
         self.at, self.count = at, 0

@@ -91,7 +91,7 @@ port = 0
             await connection.close()
 
     async def veltrix(self, *arguments: str) -> tuple[int, str, str]:
-        """Run `veltrix ARGUMENTS --config …`; (exit code, standard output, standard error)."""
+        """Run `veltrix ARGUMENTS --config …`, and return its exit code, stdout and stderr."""
         process = await veltrix(*arguments, "--config", str(self.file), env=_environment())
         out, err = await asyncio.wait_for(process.communicate(), WAIT_S)
         assert process.returncode is not None

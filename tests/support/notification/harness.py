@@ -1,7 +1,8 @@
 """A test harness for the notification service, backed by real decisions on an in-memory ledger.
 
-Tests publish facts (domain events) explicitly, and step the planner, fan-out and dispatcher themselves, so no
-test waits for a clock. A notice is a mail or webhook to deliver.
+Deciding a command stores facts (state changes) in the ledger. The planner turns published facts into notices
+(mails or webhooks to deliver), a fan-out creates notices for everybody at an event, and the dispatcher sends
+them. Tests publish the facts and step these components explicitly, so no test waits for a clock.
 """
 
 from __future__ import annotations
@@ -113,7 +114,7 @@ class NotificationComponents:
     dispatcher: Dispatcher
 
     async def plan(self) -> None:
-        """Plan all that was published, and all pages of every fan-out."""
+        """Create the notices for all published facts, and complete every fan-out."""
         self.planner.sweep()
         while await self.planner.step():
             pass
@@ -147,7 +148,7 @@ class NoPoster:
 
 
 def stores_of(notices: Any) -> NotificationStores:
-    """Stores without webhooks, suppressions, custom texts or admin actions."""
+    """Return stores without webhooks, suppressions, custom texts or admin actions."""
     return NotificationStores(MemoryNotificationSettings(), notices, notices, NoPoster(), b"k" * 32)
 
 
@@ -246,8 +247,8 @@ class NotificationHarness:
         """Mark all facts as relayed, and publish `facts` (by default all) on the feed."""
         if self.facts:
             await self.ledger.relayed(0, TERM, self.facts[-1].seq)
-        for_hint = self.facts if facts is None else facts
-        await self.feed.publish(0, for_hint, self.state.next_offset)
+        published = self.facts if facts is None else facts
+        await self.feed.publish(0, published, self.state.next_offset)
 
     def hint(self, facts: Sequence[NumberedFact]) -> Published:
         """Build the message that a feed subscriber would receive."""
@@ -279,7 +280,7 @@ class NotificationHarness:
         return registration
 
     async def transfer(self, registration: Registration, name: str, seat: int | None = None) -> None:
-        """Hand a registration, or one seat, to another person."""
+        """Transfer a registration, or only the ticket with the number `seat`, to another person."""
         box = await self.encrypt_person(registration.event, Person(name, address_of(name)))
         await self.submit(Transfer(registration.id, person_of(name), box, seat), registration.event)
 

@@ -1,4 +1,8 @@
-"""Helpers for tests of mail texts: sample data of notices, and mails parsed as a mail program does."""
+"""Helpers for tests of mail texts: they build sample notices, render them, and parse the resulting mails.
+
+A notice is the stored record of a mail to send. A `box` holds a person's encrypted data. In the helpers,
+`about` is the registration and `of` its event.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +42,7 @@ HELD, CONFIRMED, WAITLISTED = (
     RegistrationStatus.CONFIRMED,
     RegistrationStatus.WAITLISTED,
 )
-# The state of a registration in which each kind of notice comes.
+# The registration status in which each kind of notice is sent.
 STATUS = {kind: kind.spec.status for kind in NoticeKind if kind.spec.status}
 STATUS[NoticeKind.TICKET_WITHDRAWN] = RegistrationStatus.CANCELLED
 FOR_SINGLE = {NoticeKind.TICKET, NoticeKind.TICKET_WITHDRAWN}

@@ -129,8 +129,12 @@ service imap-login {{
 
 @dataclass
 class MailHost:
-    """The mailboxes are `box0` to `box19` and `full`. Postfix rejects `unknown`, and accepts all other names,
-    which Dovecot then bounces. Like some providers, it replaces each Message-ID."""
+    """The directory and ports of the running servers. The `limited_*` SMTP ports enforce rate limits.
+
+    The mailboxes are `box0` to `box19`, and `full`, which is over quota. Postfix rejects `unknown` and
+    accepts all other names, which Dovecot bounces if they do not exist. Like some providers, Postfix replaces
+    each Message-ID.
+    """
 
     home: Path
     tls: ssl.SSLContext

@@ -15,7 +15,10 @@ from veltrix.ports.notification.channel import Attempt, Mail
 
 
 class Provider(MemoryMailbox):
-    """`reply` gets the recipient's number, and returns the refusal at `step`, if any."""
+    """A fake mail provider, together with the notification processes that send to it.
+
+    `reply` takes the recipient's number and returns an SMTP error for the command `step`, or "" to accept.
+    """
 
     def __init__(self, step: str, reply: Callable[[int], str], processes: int, **changes: Any) -> None:
         super().__init__()
@@ -57,6 +60,7 @@ class Provider(MemoryMailbox):
         return {status.value: count for status, count in (await self.notices.counts()).items() if count}
 
     async def is_paused(self) -> bool:
+        """Return whether a circuit breaker has paused sending."""
         return any(target.state != "closed" for target in await self.notices.targets())
 
 

@@ -1,4 +1,4 @@
-"""The notice store and the notification settings on SQLite and PostgreSQL."""
+"""A fixture for the stores of notices (queued mails and webhooks) and settings, on SQLite and PostgreSQL."""
 
 from __future__ import annotations
 

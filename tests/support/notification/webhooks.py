@@ -1,4 +1,7 @@
-"""Notification with webhook endpoints and a scripted receiver."""
+"""A harness for webhook tests: the notification service with endpoints and a scripted HTTP client.
+
+The service first plans (stores) a notice for each webhook to deliver, and then dispatches the due notices.
+"""
 
 from __future__ import annotations
 
@@ -94,6 +97,6 @@ class WebhookHarness:
 
 
 def endpoint(name: str = "ep_1", *kinds: str, ordered: bool = False) -> Endpoint:
-    """Build an endpoint for registrations."""
+    """Build an endpoint that subscribes to `kinds`, by default to confirmed registrations."""
     wanted = frozenset(kinds or (FactKind.REGISTRATION_CONFIRMED.value,))
     return Endpoint(name, "", f"https://example.org/{name}", wanted, ordered)

@@ -6,7 +6,9 @@ from dataclasses import dataclass, field
 
 @dataclass
 class Chat:
-    """An ASGI application."""
+    """An ASGI application that stores posted messages, counts GETs as heartbeats, and responds with
+    `status`.
+    """
 
     messages: list[str] = field(default_factory=list)
     heartbeats: int = 0
@@ -25,6 +27,6 @@ class Chat:
         await send({"type": "http.response.body"})
 
     def about(self, words):
-        """Return `Problem` or `Resolved`, for each paragraph with these words."""
+        """Return the prefix, `Problem` or `Resolved`, of each received paragraph that contains `words`."""
         parts = (part for message in self.messages for part in message.split("\n\n"))
         return [part.partition(":")[0] for part in parts if words in part]

@@ -46,7 +46,6 @@ class Collector:
         self._spans_arrived = threading.Condition()
 
     def take(self, request: ExportTraceServiceRequest) -> None:
-        """Keep the spans of one request."""
         spans = []
         for resource in request.resource_spans:
             attributes = {
@@ -95,8 +94,6 @@ def collecting() -> Iterator[Collector]:
     collector = Collector()
 
     class Handler(BaseHTTPRequestHandler):
-        """POST /v1/traces."""
-
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["content-length"]))
             if self.headers.get("content-encoding") == "gzip":

@@ -39,6 +39,7 @@ class PanelQuery:
     labels: frozenset[str]
     over_time: bool
     may_be_empty: str
+    """The reason why the panel may have no data, or "" if it must have some."""
 
     def __str__(self) -> str:
         return f"{self.board}: {self.panel}: {self.expr}"
@@ -65,7 +66,7 @@ def queries(rate_interval_s: int) -> Iterator[PanelQuery]:
 
 @dataclass(frozen=True)
 class Prometheus:
-    """The HTTP API of a Prometheus."""
+    """A client for the HTTP API of a Prometheus server."""
 
     url: str
 

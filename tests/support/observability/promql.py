@@ -34,16 +34,16 @@ def exposed() -> dict[str, frozenset[str]]:
 def unknown_names(expr: str) -> Iterator[str]:
     """Yield a message for each unknown metric or label."""
     known = exposed()
-    bare = _STRING.sub('""', expr)
-    named = set(_NAME.findall(bare))
-    for name in sorted(named - known.keys()):
+    without_strings = _STRING.sub('""', expr)
+    used_names = set(_NAME.findall(without_strings))
+    for name in sorted(used_names - known.keys()):
         yield f"nothing exposes {name}"
-    for name, label_list in _SELECTOR.findall(bare):
+    for name, label_list in _SELECTOR.findall(without_strings):
         for label in _LABEL.findall(label_list):
             if name in known and label not in known[name]:
                 yield f"{name} has no label {label}"
-    known_labels = frozenset().union(*(known[name] for name in named if name in known))
-    for label_list in _GROUPING.findall(bare):
+    known_labels = frozenset().union(*(known[name] for name in used_names if name in known))
+    for label_list in _GROUPING.findall(without_strings):
         for label in filter(None, (part.strip() for part in label_list.split(","))):
             if label not in known_labels:
                 yield f"nothing here has the label {label}"

@@ -1,4 +1,4 @@
-"""Reads samples from exposed metrics."""
+"""Reads values from a Prometheus metrics page, and provides sample statistics of a Kafka client."""
 
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
@@ -27,12 +27,12 @@ def samples(metrics):
 
 
 def value(metrics, name, **labels):
-    """One sample of the page."""
+    """Return the value of the sample with exactly this name and these labels."""
     return samples(metrics)[name, tuple(sorted(labels.items()))]
 
 
 def total(metrics, name, **labels):
-    """Return the sum of a metric's samples that have these labels; there must be one."""
+    """Return the sum of a metric's samples that have these labels. At least one must exist."""
     values = [
         number
         for (sample, own_labels), number in samples(metrics).items()

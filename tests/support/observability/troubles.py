@@ -81,7 +81,9 @@ class FaultInjectingShop:
         self._http.close()
 
     def sell_normally(self) -> None:
-        """Buyers pay, abandon their checkouts and are refunded, and a stranger posts junk."""
+        """Generate traffic that must fire no alert: purchases, abandoned checkouts, refunds and junk
+        webhooks.
+        """
         purchases = [self.buy() for _ in range(BUYERS)]
         for _ in range(BUYERS):
             self._checkout(self._register())
@@ -91,8 +93,10 @@ class FaultInjectingShop:
             assert self._http.post(path, content=b"junk").status_code == 404
 
     def provoke_all(self, stall_jobs: Callable[[], None]) -> dict[str, float]:
-        """Returns when each trouble of `ALERTS` began, in monotonic seconds. `stall_jobs` comes last, so it
-        may stop processing."""
+        """Cause every failure in `ALERTS`, and return when each began, in monotonic seconds.
+
+        `stall_jobs` is called last, so it may stop the processing service.
+        """
         stripe, began_s = self._stripe, {}
         purchases = [self.buy() for _ in range(BUYERS)]
         checkouts = [self._checkout(self._register()) for _ in range(2 * BUYERS)]
@@ -168,8 +172,10 @@ class FaultInjectingShop:
 
 
 def plant_stalled_jobs(config: Config, organizer: str = "acme") -> None:
-    """Three rebookings that can never go on, because their params cannot be read. In a cluster, jobs also
-    stall while processing is stopped; `veltrix serve` cannot stop that alone."""
+    """Store three rebooking jobs that stall forever, because their parameters are invalid.
+
+    A cluster can instead stall jobs by stopping its processing service, which `veltrix serve` cannot do.
+    """
 
     async def plant() -> None:
         async with documents(config) as store:
@@ -182,7 +188,7 @@ def plant_stalled_jobs(config: Config, organizer: str = "acme") -> None:
 
 
 def seconds_until_alerts(prometheus: Prometheus, began_s: Mapping[str, float]) -> dict[str, int]:
-    """Fails if a trouble has not fired its alert within five minutes of its beginning."""
+    """Return the seconds until each failure fired its alert, and fail if one takes more than five minutes."""
     fired_s: dict[str, int] = {}
 
     def have_all_fired() -> bool:

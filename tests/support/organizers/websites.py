@@ -1,4 +1,4 @@
-"""An organizer's own website."""
+"""Serves a minimal stand-in for an organizer's own website, for tests of embedding."""
 
 from tests.support.serving import served_app
 

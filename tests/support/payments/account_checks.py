@@ -1,4 +1,8 @@
-"""Replays a recorded check of a payment provider account, without a platform."""
+"""Replays a recorded check of a Stripe or Mollie account, without a platform.
+
+A check tests an organizer's account in several steps. Its report contains a transcript of the provider's
+responses.
+"""
 
 import time
 from collections import defaultdict, deque
@@ -24,7 +28,7 @@ def make_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
 
 
 async def replay(report):
-    """Return the state of each step, if the present adapter gets the responses of a downloaded report."""
+    """Run the check against the responses in a downloaded report, and return the state of each step."""
     responses = defaultdict(deque)
     for exchange in report["transcript"]:
         responses[exchange["request"]].append((exchange["status"], exchange["response"].encode()))

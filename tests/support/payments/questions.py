@@ -18,7 +18,7 @@ class EventPaymentsClient:
     event: str
 
     async def send(self, *rows: str, query: str = "") -> dict[str, Any]:
-        """Send a bank's file with these rows of text and amount."""
+        """Import a German bank statement whose rows are given as "purpose;amount", and return the report."""
         text = "Buchungstag;Verwendungszweck;Betrag;Währung\n" + "".join(
             f"04.01.2031;{row};EUR\n" for row in rows
         )

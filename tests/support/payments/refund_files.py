@@ -39,7 +39,7 @@ class RefundFileClient:
         assert (await self.platform.organizer.post(path, json={"amount_minor": amount})).is_success
 
     async def cancel(self, *registrations):
-        """Cancel registrations, and leave open what is refunded."""
+        """Cancel registrations without deciding how much to refund."""
         for registration in registrations:
             assert (
                 await self.platform.organizer.post(f"/v1/registrations/{registration['id']}/cancel")
@@ -84,7 +84,7 @@ class RefundFileClient:
         ]
 
     async def owed(self):
-        """Name, amount, account and file of everybody who is owed money."""
+        """Return name, amount, IBAN and refund file of each pending refund."""
         items = (await self.platform.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
         return [
             (refund["name"], refund["amount_minor"], (refund["account"] or {}).get("iban"), refund["file"])

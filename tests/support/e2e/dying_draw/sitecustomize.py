@@ -1,7 +1,8 @@
-"""Makes a process decide three entries of a draw at a time, and kills it with SIGKILL at the tenth place.
+"""Kills a server process with SIGKILL in the middle of a draw (a ticket lottery).
 
-Python imports this module at its start if its directory is on the path. Only a process that can remove the
-file `DYING_DRAW_FILE` dies, so that its successor lives.
+The process decides three entries at a time and is killed at the tenth. Python imports this module at startup
+if its directory is on the path. Only the process that deletes the file `DYING_DRAW_FILE` is killed, so the
+restarted process can finish the draw.
 """
 
 from __future__ import annotations

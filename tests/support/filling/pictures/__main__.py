@@ -1,4 +1,4 @@
-"""Takes the pictures in the manual and the README from a running platform: `make pictures [SCENES="a b"]`."""
+"""Takes the screenshots for the manual and the README: `make pictures [SCENES="a b"]`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from veltrix.planning.store import save_calibration
 
 QUALITIES = (90, 80, 70, 55, 40)
 SETTLE_S = 0.8
-"""Longer than pages wait after typing before they update a preview, and than their animations."""
+"""The pause after each step, which outlasts the pages' preview debounce and animations."""
 MAIL_SETTINGS = """
 [notification]
 channel = "smtp"
@@ -47,7 +47,7 @@ AREA = """((selector) => {
   const bottom = Math.min(innerHeight, Math.max(...boxes.map((box) => box.bottom)) + margin);
   return { x: x + scrollX, y: y + scrollY, width: right - x, height: bottom - y };
 })"""
-"""The rectangle around all elements that a selector matches, with a margin, within the window."""
+"""JavaScript that returns the padded bounding box of a selector's elements, clipped to the window."""
 
 
 async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
@@ -71,7 +71,7 @@ async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
 
 
 async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> bytes:
-    """The scene's picture, in the best quality that is small enough."""
+    """Return the scene's screenshot in the best quality that fits into `BYTES_MAX`."""
     is_phone = scene.width == PHONE
     await tab.emulate(
         width=scene.width, height=scene.height_max if is_phone else 1200, dark=False, language="en"
@@ -86,7 +86,7 @@ async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> b
     for quality in QUALITIES:
         picture = await tab.picture(area, quality)
         if len(picture) <= BYTES_MAX:
-            await tab.run("document.body.replaceChildren()")  # or a changed form asks before it is left
+            await tab.run("document.body.replaceChildren()")  # avoids the prompt about unsaved changes
             return picture
     raise AssertionError(f"the picture of {scene} is too large: show a smaller part")
 
@@ -111,6 +111,6 @@ async def main(directory: Path, chosen: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    logging.disable()  # the server logs pages that are closed while they listen
+    logging.disable()  # closing a page with an open event stream would be logged
     with tempfile.TemporaryDirectory() as temporary:
         asyncio.run(main(Path(temporary), sys.argv[1:] or list(SCENES)))

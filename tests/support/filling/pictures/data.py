@@ -46,7 +46,7 @@ async def fill(platform: RemotePlatform) -> dict[str, str]:
 
 
 async def _organization(platform: RemotePlatform) -> str:
-    """The seller and the team. Returns the owner's id."""
+    """Set up the organizer's branding, invoice details and team, and return the owner's id."""
     api = partial(platform.api, ORGANIZER)
     legal = {name: f"https://example.org/{name}" for name in ("imprint", "privacy", "terms")}
     await api("PUT", "/v1/branding", {"name": "Riverside Culture", "contact": "hello@example.org", **legal})
@@ -60,7 +60,7 @@ async def _organization(platform: RemotePlatform) -> str:
 
 
 async def _concert(platform: RemotePlatform) -> dict[str, str]:
-    """An event with three weeks of sales, refunds to send and unclear payments."""
+    """Create a concert with three weeks of sales, pending refunds and unmatched payments."""
     api = partial(platform.api, ORGANIZER)
     tickets = (
         _ticket("regular", "Regular", EUROS["regular"]),
@@ -90,7 +90,7 @@ async def _concert(platform: RemotePlatform) -> dict[str, str]:
         await platform.act(order["link"], "cancel")
         account = {"account_holder": order["name"], "iban": iban}
         await api("PUT", f"/v1/registrations/{order['id']}/refund-account", account)
-    partly_paid = orders[104]
+    partly_paid = orders[104]  # order number 105, which `_order` left unpaid
     await platform.act(partly_paid["id"], "payments", {"amount_minor": 3000}, who=ORGANIZER)
     await api("POST", "/v1/bank-statements", content=BANK_STATEMENT, content_type="text/csv")
     door = await api("POST", f"/v1/events/{event}/doors", {"label": "Main gate"})
@@ -104,7 +104,7 @@ async def _concert(platform: RemotePlatform) -> dict[str, str]:
 
 
 async def _order(platform: RemotePlatform, event: str, number: int) -> dict[str, Any]:
-    """An order for one to four people. Some of the recent ones are unpaid."""
+    """Place an order for one to four people. From number 70 on, every fifth order stays unpaid."""
     name = f"{NAMES[number % len(NAMES)]} {FAMILIES[number % len(FAMILIES)]}"
     group = ("regular", "regular", "reduced", "child")[: 1 + number % 4]
     seats: list[dict[str, Any]] = [
@@ -122,7 +122,7 @@ async def _order(platform: RemotePlatform, event: str, number: int) -> dict[str,
 
 
 async def _forum(platform: RemotePlatform) -> str:
-    """An event with applications and invitations."""
+    """Create an event with applications and invitations, and return its console path."""
     question = {"key": "work", "label": "What are you working on?", "kind": "text"}
     forum = _evening("Festival Makers’ Forum", "2031-07-03", _ticket("seat", "Ticket", 0))
     event = await platform.event(
@@ -136,7 +136,7 @@ async def _forum(platform: RemotePlatform) -> str:
 
 
 async def _repeating_events(platform: RemotePlatform) -> dict[str, str]:
-    """A course with five days, and a series with a pass."""
+    """Create a five-day course and a series with a pass, and return their console paths."""
     days = {"starts_at": "2031-06-05T18:00", "ends_at": "2031-06-05T20:00", "rule": "FREQ=WEEKLY;COUNT=5"}
     pottery = _evening("Pottery for beginners", "2031-06-05", _ticket("seat", "Course", 120))
     del pottery["starts_at"], pottery["ends_at"]

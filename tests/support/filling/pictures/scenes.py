@@ -1,4 +1,6 @@
-"""The pictures in the manual and the README: which page each shows, after which steps, and which part."""
+"""Defines the screenshots in the manual and the README: the page, the steps to perform, and the area to
+capture.
+"""
 
 from __future__ import annotations
 
@@ -30,9 +32,10 @@ A line break at the end of a value presses Enter. A single space presses the spa
 
 @dataclass(frozen=True)
 class Scene:
-    """`path` and the values in `steps` may name what `data.fill` returns, such as `$concert`.
+    """The definition of one screenshot.
 
-    The picture covers all elements that the selector `part` matches, and is cut off at `height_max`.
+    `path` and the values in `steps` may use placeholders that `data.fill` returns, such as `$concert`. The
+    screenshot covers all elements that match the CSS selector `part`, and is cut off at `height_max`.
     """
 
     path: str

@@ -30,7 +30,11 @@ class ExpectedAlert(NamedTuple):
 
 @dataclass(frozen=True)
 class Case:
-    """One evaluation of an alert. `series` extends or overrides the series of a healthy platform."""
+    """One evaluation of `alert` at the time `at`, which must fire exactly the alerts in `fires`.
+
+    `claim` describes the situation. If `healthy` is true, `series` extends or overrides the series of a
+    healthy platform, from which those in `without` are removed.
+    """
 
     claim: str
     alert: str

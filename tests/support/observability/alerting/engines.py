@@ -1,4 +1,9 @@
-"""Alert test cases for Kafka, PostgreSQL, etcd, disks and certificates."""
+"""Prometheus alert test cases for the engines (Kafka, PostgreSQL, etcd), disks and certificates.
+
+A `Case` lists the situation, the alert, the input series, the evaluation time and the expected alerts, if
+any. Series use promtool's notation with 15 s steps, so 240 steps are an hour. In the metrics, `log` is Kafka
+and `ledger` is PostgreSQL.
+"""
 
 from __future__ import annotations
 

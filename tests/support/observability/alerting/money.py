@@ -1,4 +1,8 @@
-"""Alert test cases for payments, refunds, jobs and the journal."""
+"""Prometheus alert test cases for payments, refunds, jobs and the accounting journal.
+
+A `Case` lists the situation, the alert, the input series, the evaluation time and the expected alerts, if
+any. Series use promtool's notation with 15 s steps, and `step_change` switches after an hour (240 steps).
+"""
 
 from __future__ import annotations
 
@@ -74,7 +78,7 @@ CASES = [
         [ExpectedAlert(WARNING, "10 refunds failed within the hour.")],
     ),
     Case(
-        "two cards were closed",
+        "only two refunds fail, as for closed cards",
         "VeltrixRefundsFail",
         {REFUNDS_FAILED: step_change(0, 2)}
         | {unresolved("hour", process): step_change(0, 2) for process in (FIRST, SECOND)},
@@ -111,7 +115,7 @@ CASES = [
         [ExpectedAlert(WARNING, "The stored journal has been behind for 5m 0s.")],
     ),
     Case(
-        "the journal gives way to a rush",
+        "the journal lags briefly during a traffic peak",
         "VeltrixJournalLag",
         {f"veltrix_journal_lag_seconds{{{FIRST}}}": "0x240 15+15x11 0x100"},
         "63m",

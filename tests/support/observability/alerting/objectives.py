@@ -1,4 +1,9 @@
-"""Test cases for the alerts on the error budgets of the service level objectives."""
+"""Prometheus alert test cases for the error budgets of the service level objectives.
+
+A case lists the situation, the alert, the input series, the evaluation time and the expected alerts, if any.
+Series use promtool's notation: `0+600x100` rises by 600 per minute for 100 minutes. The burn rate is the
+observed share of failures divided by the share that the objective allows.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +78,7 @@ CASES = [
         burn_alerts("accepted", _5XX, {"1h": ("5m", "critical", "24.0")}),
     ),
     case(
-        "what fails for an hour at a moderate rate is critical in the 6 h window",
+        "a sustained moderate failure rate is critical in the 6 h window",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x100", BAD: "0+0.6x100"},
         "40m",
@@ -100,7 +105,7 @@ CASES = [
         burn_alerts("accepted", _5XX, {"1d": ("2h", "warning", "17.0")}),
     ),
     case(
-        "one of a hundred is too late",
+        "one decision in sixty is late",
         "VeltrixDecidedBudgetBurns",
         {
             _DECIDED % ("count", ""): "0+600x200",
@@ -118,7 +123,7 @@ CASES = [
         ),
     ),
     case(
-        "one of a thousand may be late",
+        "one decision in two thousand may be late",
         "VeltrixDecidedBudgetBurns",
         {
             _DECIDED % ("count", ""): "0+2000x200",

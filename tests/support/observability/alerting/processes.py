@@ -1,4 +1,8 @@
-"""Alert test cases for process health: availability, restarts, clocks, versions and settings."""
+"""Prometheus alert test cases for process health: availability, restarts, clocks, versions and settings.
+
+A `Case` lists the situation, the alert, the input series, the evaluation time and the expected alerts, if
+any. Series use promtool's notation with 15 s steps, and `step_change` switches after an hour (240 steps).
+"""
 
 from __future__ import annotations
 
@@ -40,8 +44,8 @@ CASES = [
         )
         for kind in kinds
     ),
-    Case("it lasted for one check", "VeltrixProblem", problem("mail", "0x239 1x1 0x100"), "61m15s"),
-    Case("it has an alert of its own", "VeltrixProblem", problem("stalled"), "65m"),
+    Case("the problem lasted for one check", "VeltrixProblem", problem("mail", "0x239 1x1 0x100"), "61m15s"),
+    Case("stalled work has its own alert", "VeltrixProblem", problem("stalled"), "65m"),
     Case(
         "both processes of a service are down",
         "VeltrixServiceGone",
@@ -209,7 +213,7 @@ CASES = [
         "65m",
     ),
     Case(
-        "one process does not hear of new settings",
+        "one process misses a settings update",
         "VeltrixSettingsDiffer",
         {
             f'veltrix_settings_version{{job="veltrix", service="{service}", instance="{instance}"}}': flat(3)

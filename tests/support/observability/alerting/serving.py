@@ -1,4 +1,11 @@
-"""Alert test cases for request intake, command processing and notifications."""
+"""Prometheus alert test cases for request intake, command processing and notifications.
+
+A `Case` lists the situation, the alert, the input series, the evaluation time and the expected alerts, if
+any. Series use promtool's notation with 15 s steps, so 240 steps are an hour.
+
+Requests are appended to a partitioned log as commands. A partition's owner decides them and publishes facts
+(state changes), which lead to notices (mails and webhooks).
+"""
 
 from __future__ import annotations
 
@@ -125,7 +132,7 @@ INTAKE = [
         ],
     ),
     Case(
-        "nine of ten places are taken",
+        "a bounded resource is 90% used",
         "VeltrixBoundReached",
         {f'veltrix_bound_used{{{REGISTRATION}, bound="something"}}': flat(90)},
         "5m",
@@ -153,7 +160,7 @@ INTAKE = [
         [ExpectedAlert(CRITICAL | process("registration"), "registration-1 has 2500 keys left.")],
     ),
     Case(
-        "a process without a reserve of its own has none to run out of",
+        "a process that reserves no encryption keys fires no alert",
         "VeltrixKeysRunOut",
         {f"veltrix_keys_reserved{{{PROCESSING}}}": flat(0)},
         "30m",
@@ -188,14 +195,14 @@ DECIDING = [
         "60m",
     ),
     Case(
-        "six thousand wait, as the owner counts",
+        "the partition's owner reports 6,000 waiting commands",
         "VeltrixLag",
         {f'veltrix_undecided_commands{{{PROCESSING}, partition="0"}}': flat(6_000)},
         "5m",
         [ExpectedAlert(WARNING | ZERO, "Partition 0 is 6000 commands behind.")],
     ),
     Case(
-        "seven thousand wait, as registration estimates while nobody owns the partition",
+        "the registration service estimates 7,000 waiting commands for a partition without an owner",
         "VeltrixLag",
         {f'veltrix_undecided_estimate{{{REGISTRATION}, partition="0"}}': flat(7_000)},
         "5m",
@@ -381,7 +388,7 @@ NOTICES = [
         "32m",
     ),
     Case(
-        "three more were given up",
+        "three more notices exhausted their retries",
         "VeltrixDeadLetters",
         {f'veltrix_notices{{{NOTIFICATION}, status="dead"}}': step_change(5, 8)},
         "70m",
@@ -393,7 +400,7 @@ NOTICES = [
         ],
     ),
     Case(
-        "an operator has them sent again",
+        "an operator resends dead notices",
         "VeltrixDeadLetters",
         {f'veltrix_notices{{{NOTIFICATION}, status="dead"}}': step_change(5, 1)},
         "70m",
@@ -424,7 +431,7 @@ NOTICES = [
         ],
     ),
     Case(
-        "a relay takes connections and says nothing: each probe lasts for half a minute",
+        "a mail server accepts connections but never responds: each probe lasts for half a minute",
         "VeltrixBreakerOpen",
         {
             f'veltrix_notice_targets{{{NOTIFICATION}, state="open"}}': " ".join(["1 1 1 1 0 0"] * 14),
