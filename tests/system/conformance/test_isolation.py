@@ -1,4 +1,8 @@
-"""Tasks that run in resource-limited subprocesses. A warm worker is a subprocess that is kept for reuse."""
+"""Tests `Processes`, which runs tasks in subprocesses with limits on memory, CPU time and output size.
+
+A warm worker is a subprocess that is kept for `warm_s` seconds so that later tasks can reuse it. The sample
+tasks are in `tests/support/conformance/tasks.py`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Our requests and the double's responses fit the models generated from Mollie's OpenAPI description."""
+"""Validates our Mollie payment adapter's requests, and our fake Mollie server's responses, against the models
+of Mollie's SDK, which are generated from its OpenAPI description.
+
+`tour` calls the adapter's operations and returns the recorded requests and responses.
+"""
 
 from enum import Enum
 
@@ -24,7 +28,7 @@ OPERATIONS = {
     "GET settlements/id/refunds": ("ListPaymentsRequest", "ListSettlementRefundsResponseBody"),
     "GET settlements/id/chargebacks": ("ListPaymentsRequest", "ListSettlementChargebacksResponseBody"),
 }
-"""The models of request and response. All lists are paged like that of payments."""
+"""The request and response model of each operation. All lists are paginated like the list of payments."""
 
 
 def unknown_fields(sent, parsed, path=""):

@@ -1,4 +1,7 @@
-"""Runs the imported conformance tests against the adapters that need a real server."""
+"""Conformance tests of `Notices`, the queue of outgoing mails and webhooks, including their order.
+
+The imported suite is shared by all adapters. Here it runs against those that need a real server.
+"""
 
 from tests.support.conformance.suites.mail_order import *  # noqa: F403 - pytest collects the tests from here
 from tests.support.conformance.suites.notices import *  # noqa: F403 - pytest collects the tests from here

@@ -1,3 +1,6 @@
-"""Runs the imported conformance tests against the adapters that need a real server."""
+"""Conformance tests of `ClusterSettings`, the versioned settings document that all processes share.
+
+The imported suite is shared by all adapters. Here it runs against those that need a real server.
+"""
 
 from tests.support.conformance.suites.settings import *  # noqa: F403 - pytest collects the tests from here

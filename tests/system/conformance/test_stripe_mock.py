@@ -95,8 +95,10 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
 
 
 def schema_violations(value, schema, schemas, path):
-    """Unknown fields, and wrong types and enum values. Required fields are not checked: the double leaves out
-    most of those that the adapter does not read."""
+    """Return the unknown fields, wrong types and wrong enum values in `value`.
+
+    Required fields are not checked, because our fake Stripe omits most fields that the adapter does not read.
+    """
     if value is None:
         return [] if schema.get("nullable") else [f"{path} is null"]
     if "$ref" in schema:

@@ -1,6 +1,7 @@
 """Crawls all pages of a platform filled with sample data, and checks links, caching and translations.
 
-Each kind of visitor crawls in one language, or in all languages with `pytest --full`.
+A reader is a kind of visitor. Each reader crawls in one language, or in all languages with `pytest --full`.
+The crawl starts from `platform.questions`, the GET requests that were noted while the data was created.
 """
 
 from __future__ import annotations
@@ -130,9 +131,9 @@ async def _crawl_all(full: bool) -> tuple[Pages, set[str]]:
             pages: Pages = {}
             for reader, language in _readers_and_languages(full):
                 start_paths = [
-                    question.path
-                    for question in platform.questions
-                    if question.who == reader and not _is_api(question.path)
+                    request.path
+                    for request in platform.questions
+                    if request.who == reader and not _is_api(request.path)
                 ]
                 start_paths += [*_mailed_paths(platform), *ENTRY_PATHS] if not reader else []
                 client = platform.connect(**platform.users.get(reader, {}), **{"accept-language": language})
@@ -151,12 +152,12 @@ async def _compare_visitors(platform: RemotePlatform, pages: Pages) -> None:
     """Record cacheable responses that set a cookie, or differ between a member and an anonymous visitor."""
     visitors = [platform.connect(**next(iter(platform.users.values()))), platform.connect(cookie="a=b")]
     paths = {path for crawl in pages.values() for path in crawl.public}
-    questions = {question.path for question in platform.questions}
+    request_paths = {request.path for request in platform.questions}
     compared = pages["visitors", DEFAULT] = CrawlResult()
     with pytest.MonkeyPatch.context() as patch:
         for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):
             patch.setattr(limits, f"{name}_FRESH_S", 0.0)
-        for path in sorted(paths | set(filter(_is_api, questions))):
+        for path in sorted(paths | set(filter(_is_api, request_paths))):
             responses = [await visitor.get(path) for visitor in visitors]
             if any("public" in response.headers.get("cache-control", "") for response in responses):
                 compared.public.append(path)

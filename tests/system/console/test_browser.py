@@ -1,4 +1,8 @@
-"""Browser tests of managing an event in the console: on a desktop, on a phone and by keyboard."""
+"""Browser tests of managing an event in the organizers' console: on a desktop, on a phone and by keyboard.
+
+`tab.follow` clicks a control and waits for the next page. `check_page` asserts that the page fits the screen
+and is accessible. `labels` holds the console's texts in the tested language.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +29,7 @@ DESCRIBE_FOCUS = """{
   const name = at.ariaLabel ?? at.labels?.[0]?.textContent ?? at.textContent;
   JSON.stringify([name.trim().split("\\n")[0], seen]);
 }"""
+"""JavaScript that returns the focused control's name and whether it has a visible outline."""
 WAIT_UNTIL = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
 """JavaScript that polls until the condition substituted for DONE holds."""
 TABS_MAX = 60
@@ -39,7 +44,7 @@ TABS_MAX = 60
     ],
     ids=["desktop", "phone"],
 )
-async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
+async def test_organizer_manages_an_event_from_first_draft_to_cancelled_ticket(
     tab, width, dark, language, title, name, search_text
 ):
     """Controls are found by their labels.
@@ -49,9 +54,9 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
     labels = {**texts(language, "console"), "kit": texts(language, "kit")}
     tabs = labels["tabs"]
     ticket = labels["event_tickets"]["reduced"]
-    async with served_console() as (_, _url, link):
+    async with served_console() as (_, _url, sign_in_link):
         await tab.emulate(width=width, dark=dark, language=language)
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await check_page(tab)
         await tab.follow(labels["sign_in"]["button"])
         await check_page(tab)
@@ -83,8 +88,8 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
         await check_page(tab)
         await tab.follow(labels["person"]["record_button"])
         await tab.open_dialog(labels["person"]["record"])
-        left = await tab.run("document.querySelector('[name=amount]:not([type=hidden])').value")
-        assert left == "", "nothing is left to pay"
+        amount_due = await tab.run("document.querySelector('[name=amount]:not([type=hidden])').value")
+        assert amount_due == "", "nothing is left to pay"
         await tab.click(labels["kit"]["close"])
         await tag_and_filter(tab, labels, tabs, name)
         await open_menu(tab, labels, ticket)
@@ -103,9 +108,9 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
 
 
 async def test_end_time_follows_start_and_kind_unless_it_was_typed(tab):
-    async with served_console() as (_, url, link):
+    async with served_console() as (_, url, sign_in_link):
         await tab.emulate(width=1280, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/new?lang=en")
 
@@ -287,11 +292,11 @@ async def open_with_keys(tab, *names):
 
 async def test_payment_refund_and_cancellation_work_with_the_keyboard_alone(tab):
     labels = texts("en", "console")
-    async with served_console() as (platform, _url, link):
+    async with served_console() as (platform, _url, sign_in_link):
         event = await platform.open_event(payment={"at_door": True})
         await platform.register(event, person("Grace"))
         await tab.emulate(width=1280, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         for name in (labels["sign_in"]["button"], "Party On sale", "People", labels["people"]["search"]):
             await tab_to(tab, name)
             if name != labels["people"]["search"]:
@@ -321,10 +326,10 @@ async def test_payment_refund_and_cancellation_work_with_the_keyboard_alone(tab)
 
 
 async def test_live_view_and_overview_update_when_somebody_registers(tab):
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         event = await platform.open_event()
         await tab.emulate(width=1280, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         for sold, page in enumerate(("/live", ""), 1):
             await tab.open(f"{url}/console/events/{event}{page}")

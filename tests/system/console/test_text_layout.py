@@ -1,4 +1,4 @@
-"""At 320 px, no text overlaps another text or is cut off, in any language."""
+"""Browser tests that no text overlaps another text or is cut off at a width of 320 px, in any language."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -27,6 +27,7 @@ async def sign_in(tab, platform, link):
 
 
 async def damaged_pages(tab, url, paths, languages):
+    """Return the overlapping or cut-off texts by path and language."""
     damaged = {}
     for path in paths:
         for language in languages:
@@ -48,8 +49,7 @@ async def damaged_pages(tab, url, paths, languages):
         ("<p style='width:2em;border:solid'>Warteliste</p>", "is cut off"),
     ],
 )
-async def test_damaged_text_is_found(tab, html, fault):
-    """The check that the other tests rely on can fail."""
+async def test_layout_check_detects_overlapping_and_cut_off_text(tab, html, fault):
     await tab.open(f"data:text/html,<!doctype html>{html}")
     assert fault in " ".join(await tab.damaged_text())
 
@@ -60,26 +60,26 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
         await platform.organizer.put("/v1/branding", json={"languages": list(LANGUAGES)})
         member = await sign_in(tab, platform, link)
         soon = {"begins": f"{datetime.now(UTC) + timedelta(days=80):%Y-%m-%d}", "weekday.5": "1"}
-        donors, parents, theatre, tours, camp = [
-            await create_and_open(platform, member, typed)
-            for typed in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
+        blood_drive, parents_evening, theatre, tours, camp = [
+            await create_and_open(platform, member, form)
+            for form in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
         ]
         order = (await platform.register(theatre["id"], person(category="regular"))).json()["link"]
-        public = [
+        public_paths = [
             *(f"/e/acme/{event['series']}" for event in (tours, theatre)),
-            *(f"/e/{event['id']}" for event in (donors, theatre, camp)),
-            f"/e/{parents['id']}?step=details&n.ticket=1",
+            *(f"/e/{event['id']}" for event in (blood_drive, theatre, camp)),
+            f"/e/{parents_evening['id']}?step=details&n.ticket=1",
             f"/e/{camp['id']}?step=details&n.ticket=2",
             f"/r/{order}",
             f"/r/{order}/spots",
         ]
-        console = [
+        console_paths = [
             *(f"/console/events/new?kind={kind}" for kind in EVENT_KINDS),
-            *(f"/console/events/{parents['id']}/slots{page}" for page in ("", "/rows/subject-1")),
+            *(f"/console/events/{parents_evening['id']}/slots{page}" for page in ("", "/rows/subject-1")),
             *(f"/console/series/{tours['series']}{page}" for page in ("", "/attendees", "/door")),
         ]
-        damaged = await damaged_pages(tab, url, public, LANGUAGES)
-        assert damaged | await damaged_pages(tab, url, console, CONSOLE_LANGUAGES) == {}
+        damaged = await damaged_pages(tab, url, public_paths, LANGUAGES)
+        assert damaged | await damaged_pages(tab, url, console_paths, CONSOLE_LANGUAGES) == {}
         assert tab.errors == []
 
 

@@ -25,6 +25,7 @@ MIB = 2**20
 
 
 def caddy(directory, port, backend):
+    """Write the example Caddy configuration, and return the command that runs it."""
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
     changes = {
         "\n{\n": f"\n{{\n{options}\n",
@@ -57,13 +58,13 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
         event = await platform.open_event()
         order = (await platform.register(event, person("Ada"))).json()
         code = order["registration"]["seats"][0]["ticket"]
-        link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
+        helper_url = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=False, language="en")
             async with served_app(platform.service.app, backend):
                 await tab.open(f"{url}/r/{order['link']}")
                 await wait_on_page(tab, "document.querySelector('article').dataset.kept")
-                await tab.open(url + link[link.index("/door/") :])
+                await tab.open(url + helper_url[helper_url.index("/door/") :])
                 await tab.fill({labels["your_name"]: "Tom"})
                 await tab.follow(labels["join_button"])
                 await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
@@ -72,14 +73,14 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
             for _ in range(2):
                 await tab.open(f"{url}/door/{event}")
                 await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
-            colour, text = await scan(tab, code)
-            assert colour != "no" and "Ada" in text
+            result_kind, text = await scan(tab, code)
+            assert result_kind != "no" and "Ada" in text
             async with served_app(platform.service.app, backend):
                 await tab.open(f"{url}/door/{event}")
                 path = f"/v1/registrations/{order['registration']['id']}"
                 while True:
-                    (seat,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
-                    if seat.get("checked_in_at"):
+                    (ticket,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
+                    if ticket.get("checked_in_at"):
                         break
                     await asyncio.sleep(0.1)
 

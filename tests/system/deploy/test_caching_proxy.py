@@ -85,7 +85,7 @@ async def test_proxy_serves_the_time_without_asking_the_backend(tmp_path, monkey
         assert (response.headers["cache-control"], backend_requests) == ("no-store", [])
 
 
-async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
+async def test_languages_and_content_encodings_are_cached_separately(tmp_path, monkeypatch):
     """A language hidden in a tracking parameter does not reach the next visitor."""
     async with behind_nginx(tmp_path, monkeypatch) as (platform, client, _):
         path = f"/e/{await platform.open_event()}"
@@ -137,7 +137,7 @@ async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypa
         assert sorted(names) == ["Ada", "Bob", "Eve"]
 
 
-async def test_a_restart_loses_no_order_and_doubles_none(tmp_path):
+async def test_restart_neither_loses_nor_duplicates_an_order(tmp_path):
     """Veltrix stops after appending the order, so the response is lost.
 
     The proxy's error page reloads itself after a GET, but not after a POST, where that would silently drop

@@ -109,7 +109,7 @@ def test_pods_are_configured_for_kubernetes_pitfalls():
     assert {"ipBlock": {"cidr": "10.0.0.0/8"}} in policy["spec"]["ingress"][0]["from"]
 
 
-def test_cluster_example_fits_its_engines():
+def test_cluster_example_matches_the_example_backing_services():
     """Mails are sent, etcd has TLS, all pools fit into PostgreSQL, and pods stay in service without Kafka."""
     files = (DEPLOY / "helm" / "engines").glob("*.yaml")
     engines = [document for file in files for document in yaml.safe_load_all(file.read_text())]
@@ -117,6 +117,7 @@ def test_cluster_example_fits_its_engines():
     assert "WARNING" not in notes["text"]
     (postgres,) = [document["spec"]["postgresql"] for document in engines if document["kind"] == "Cluster"]
     needed = int(re.search(r"allow (\d+) connections", notes["text"])[1])
+    # 8 replicas plus one upgrade pod for each of the 4 services, each with 2 pools of 8 connections.
     assert needed == (8 + 4) * 2 * 8 < int(postgres["parameters"]["max_connections"])
     issued = [document["spec"]["secretName"] for document in engines if document["kind"] == "Certificate"]
     assert VALUE_SETS["cluster"]["cluster"]["certificates"]["etcd"] in issued

@@ -48,7 +48,7 @@ async def test_api_page_examples_respond_as_documented(page, shared_platform, tm
 
 
 @pytest.mark.parametrize("step", [1, -1], ids=["forwards", "backwards"])
-async def test_the_pages_work_after_each_other(step, shared_platform, tmp_path):
+async def test_api_page_examples_work_in_either_page_order(step, shared_platform, tmp_path):
     """No page may change quick start data that another page relies on."""
     others = [page for page in (*PAGES, MONEY) if page != QUICK_START]
     joined = tmp_path / "all.md"

@@ -1,4 +1,7 @@
-"""Runs the commands of the single-server guide, docs/operators/index.md, on a fresh Debian system."""
+"""Runs the commands of the single-server guide, docs/operators/index.md, on a fresh Debian system.
+
+The system has no network, so local fakes provide certificates and mail.
+"""
 
 import json
 import re
@@ -29,6 +32,7 @@ test ! -e /mnt/backup
 $setup
 grep -c '# ours' /etc/veltrix/veltrix.toml /etc/caddy/Caddyfile /etc/systemd/system/veltrix.service
 """
+"""Shell script that edits three configuration files and repeats the setup, which must keep the edits."""
 LOST_DISK = """
 veltrix vault save-key --no-verify > saved-key
 systemctl stop veltrix && rm -r /var/lib/veltrix
@@ -37,6 +41,7 @@ veltrix restore --replica --master-key saved-key
 veltrix restore --held-notices drop
 $setup
 """
+"""Shell script that deletes the data. The setup must then fail until the replica is restored."""
 CADDY_WITH_PEBBLE = r"""
 [Service]
 ExecStartPre=sh -c "sed '/^{/r /etc/caddy/pebble' /etc/caddy/Caddyfile > /tmp/Caddyfile"

@@ -1,4 +1,8 @@
-"""Updates the previous release to this version and rolls it back, with the manual's commands."""
+"""Updates the previous release to this version and rolls it back, with the manual's commands.
+
+The same requests are sent before the update, after it and after the rollback. The responses must be equal,
+except for the differences that a `Corrected` entry allows and explains.
+"""
 
 import io
 import json
@@ -70,21 +74,23 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     needs_root()
     extract_previous_release(tmp_path / "old")
     build_wheel(tmp_path / "old", tmp_path)
-    new = build_wheel(ROOT, tmp_path / "old")
+    new_wheel = build_wheel(ROOT, tmp_path / "old")
     (tmp_path / "veltrix.toml").write_text(SETTINGS)
     data = tmp_path / "machine" / "lib" / "veltrix"
     data.mkdir(parents=True)
     PREVIOUS_RELEASE.unpack_embedded(data)
-    update, back = commands("operators/updating.md", new.name, "Update one machine")
-    ask = "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
+    update, back = commands("operators/updating.md", new_wheel.name, "Update one machine")
+    record_responses = (
+        "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
+    )
     steps = [
         install_script(tmp_path / "old" / "docs" / "operators" / "index.md"),
-        f"{ask} before.json",
-        f"cp old/{new.name} .",
+        f"{record_responses} before.json",
+        f"cp old/{new_wheel.name} .",
         update,
-        f"{ask} after.json",
+        f"{record_responses} after.json",
         back,
-        f"{ask} back.json",
+        f"{record_responses} back.json",
     ]
     output = run_as_root(tmp_path, "\n".join(steps))
     before, after, back = [load_responses(tmp_path / f"{name}.json") for name in ("before", "after", "back")]

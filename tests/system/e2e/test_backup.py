@@ -1,4 +1,8 @@
-"""`veltrix backup` of a running platform, and `veltrix restore --from`."""
+"""Tests `veltrix backup` and `veltrix restore --from` with a real server process.
+
+`platform.run` runs a command and returns its exit code and output. Exit code 3 means that the command could
+not use the data directory or the disk.
+"""
 
 import asyncio
 import json
@@ -33,14 +37,14 @@ async def test_backup_made_under_load_restores_to_a_working_platform(platform: S
         for first in range(4):
             people.create_task(register(http, 1 + first * 100_000))
         await until(lambda: len(links) > 50, "some registrations")
-        before = list(links)
+        links_before_backup = list(links)
         code, out = await platform.run(
             "backup", str(tmp_path / "backups"), "--keys", str(tmp_path / "keys"), "--json"
         )
-        during = len(links) - len(before)
+        orders_during_backup = len(links) - len(links_before_backup)
         stop.set()
     assert code == 0, out
-    assert during > 0, "nobody registered meanwhile"
+    assert orders_during_backup > 0, "nobody registered meanwhile"
     backup = json.loads(out)
     assert (backup["verdict"], backup["audit"]["verdict"]) == ("PASS", "PASS")
     assert await platform.stop() == 0
@@ -57,11 +61,11 @@ async def test_backup_made_under_load_restores_to_a_working_platform(platform: S
         code, out = await restored.run("restore", *source_options)
         assert (code, "is in use by process" in out) == (3, True), "a running platform must block a restore"
         async with restored.public() as http:
-            for link in before:
+            for link in links_before_backup:
                 assert (await http.get(f"/v1/registrations/{link}")).status_code == 200
             response = await http.post(f"/v1/events/{event}/registrations", json=person(0))
             assert response.status_code == 201
-        assert len(before) < len(await restored.export(key, event)) <= len(links) + 1
+        assert len(links_before_backup) < len(await restored.export(key, event)) <= len(links) + 1
         await until(
             lambda: any(b"person0@" in mail.read_bytes() for mail in restored.mails()), "the new mail"
         )

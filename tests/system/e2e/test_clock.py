@@ -1,4 +1,7 @@
-"""A platform whose clock was a day ahead recovers soon after the clock is corrected."""
+"""Tests that a real server whose clock was a day ahead recovers soon after the clock is corrected.
+
+A hold is an order whose seats are reserved until a deadline. `tail` has the server's latest log lines.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +41,10 @@ async def test_holds_and_sale_windows_follow_the_corrected_clock(
     """
     key, now = await skewed_platform.key(), datetime.now(UTC)
     closes_at = f"{now + timedelta(hours=12):%Y-%m-%dT%H:%M:%SZ}"
-    closed = await skewed_platform.open_event(key, slug="closed", windows=[{"closes_at": closes_at}])
-    held = await skewed_platform.open_event(key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10})
+    closed_event = await skewed_platform.open_event(key, slug="closed", windows=[{"closes_at": closes_at}])
+    hold_event = await skewed_platform.open_event(
+        key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10}
+    )
 
     async def register(event: str, number: int) -> tuple[int, str]:
         async with skewed_platform.public() as http:
@@ -51,8 +56,8 @@ async def test_holds_and_sale_windows_follow_the_corrected_clock(
         body = response.json()
         return response.status_code, body["type"] if "type" in body else body["registration"]["status"]
 
-    assert await register(closed, 1) == (409, "urn:veltrix:problem:window_over")
-    assert [await register(held, number) for number in (2, 3)] == [(201, "held"), (201, "waitlisted")]
+    assert await register(closed_event, 1) == (409, "urn:veltrix:problem:window_over")
+    assert [await register(hold_event, number) for number in (2, 3)] == [(201, "held"), (201, "waitlisted")]
     if restarted:
         assert await skewed_platform.stop() == 0
     skewed_platform.set_clock(0)
@@ -61,13 +66,13 @@ async def test_holds_and_sale_windows_follow_the_corrected_clock(
         assert "ahead of this machine's clock" in " ".join(out.split())
         await skewed_platform.start()
     await until(lambda: any("log_time_corrected" in line for line in skewed_platform.tail), "the correction")
-    assert await register(closed, 4) == (201, "confirmed")
+    assert await register(closed_event, 4) == (201, "confirmed")
 
     def mails() -> str:
         return "\n".join(path.read_text(encoding="utf-8") for path in skewed_platform.mails())
 
     await until(lambda: "Subject: Your turn" in mails(), "the offer to the waitlisted person")
-    statuses = [row["status"] for row in await skewed_platform.export(key, held)]
+    statuses = [row["status"] for row in await skewed_platform.export(key, hold_event)]
     assert statuses[0] == "expired"
     assert restarted or any("clock_jumped" in line for line in skewed_platform.tail)
     code, out = await skewed_platform.run("doctor", "--url", skewed_platform.url, "--no-canary")

@@ -1,4 +1,7 @@
-"""A running platform reports a full disk in every tool, and recovers when space is freed."""
+"""Tests that a running server reports a full disk in every tool, and recovers when space is freed.
+
+In the JSON of `veltrix doctor`, `looks` are the checks, `said` is a check's message, and `ill` means failed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""A draw survives kill -9."""
+"""Tests that a draw (a ticket lottery) survives kill -9 of a real server.
+
+A draw takes its random value from a future round of drand, a public randomness beacon, which is faked here.
+The `dying_draw` settings make the server kill itself partway through the draw.
+"""
 
 from __future__ import annotations
 

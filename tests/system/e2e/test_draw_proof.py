@@ -1,5 +1,7 @@
-"""A draw takes its randomness from a fake drand relay, and `veltrix draw verify` accepts its published
-files.
+"""Tests that `veltrix draw verify` accepts the files that a real server publishes for a draw (ticket
+lottery).
+
+The random value comes from fake relays of drand, a public randomness beacon.
 """
 
 import asyncio
@@ -33,9 +35,11 @@ async def test_published_draw_files_verify_an_entrants_place(tmp_path):
     Verification needs the test key, so a test proof cannot pass as a real one.
     """
     platform = ServerProcess(tmp_path / "data")
-    with drand_double() as lying, drand_double() as honest:
-        lying.fault = Fault.OTHER_ROUND
-        platform.settings = honest.settings | {"VELTRIX_DRAWS_BEACON_URLS": f"{lying.url},{honest.url}"}
+    with drand_double() as faulty_relay, drand_double() as working_relay:
+        faulty_relay.fault = Fault.OTHER_ROUND
+        platform.settings = working_relay.settings | {
+            "VELTRIX_DRAWS_BEACON_URLS": f"{faulty_relay.url},{working_relay.url}"
+        }
         await platform.start()
         try:
             key = await platform.key()
@@ -58,7 +62,7 @@ async def test_published_draw_files_verify_an_entrants_place(tmp_path):
     assert (code, json.loads(out)["places"]) == (0, {entry["id"]: entry["place"]})
     assert json.loads(out)["outcomes"] == {entry["id"]: "won"}
     assert (await platform.run(*verify))[0] == 1
-    assert {request.rpartition("/")[2] for request in lying.requested} == {
+    assert {request.rpartition("/")[2] for request in faulty_relay.requested} == {
         "latest",
         str(proof.json()["round"]),
     }

@@ -129,7 +129,7 @@ def _copy(source: Path, target: Path) -> None:
 def _count_readable_payloads(directory: Path, email: str, boxes: int = 4) -> int:
     """Count the log's payloads that still decrypt to data containing `email`.
 
-    `boxes` is the expected total.
+    `boxes` is the expected number of all payloads: one per registration request, plus one per guest in it.
     """
     keys = [AESGCM(key) for key in _vault_keys(directory)]
     database = sqlite3.connect(f"file:{directory / 'log.db'}?mode=ro", uri=True)
@@ -228,6 +228,10 @@ async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Ser
 async def test_erasing_a_guest_keeps_the_contact_and_survives_restoring_an_old_vault(
     platform: ServerProcess, tmp_path: Path
 ) -> None:
+    """The order is sent twice, so the log has two payloads for the contact and two for the guest.
+
+    `follow_advice` runs the repair command that the server suggests for the old vault.
+    """
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
     await until(lambda: _rules_version(platform.directory) == NEWEST_RULES, "the newest rules")

@@ -25,7 +25,10 @@ def _strace():
 
 
 async def _trace_appends(directory: Path, synchronous: str) -> tuple[int, int]:
-    """Return the number of acknowledged appends, and how many of them were not yet synced."""
+    """Append ten records with this value of SQLite's `synchronous` setting.
+
+    Return the number of acknowledged appends, and how many of them were not yet synced.
+    """
     trace, file = directory / "trace", directory / "log.db"
     script = SUPPORT / "e2e" / "append_and_say.py"
     process = await asyncio.create_subprocess_exec(

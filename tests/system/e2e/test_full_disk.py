@@ -1,4 +1,4 @@
-"""Starting on a full disk: a real file system of a few megabytes."""
+"""Tests that commands exit with code 3 and a remedy on a full disk, using a small real file system."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A platform with several HTTP worker processes behaves like a single server."""
+"""Tests that a real server with two HTTP worker processes behaves like a single one.
+
+Another child process (`notice`) sends the mails. The sample event has 100 seats, so 40 orders leave 60 free.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +56,7 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
         return updates
 
     [sender] = platform.children("notice")
-    sender.suspend()  # it loses the facts that are on their way when it is killed
+    sender.suspend()  # so that it has unread updates, which are lost when it is killed
     for child in platform.children("http"):
         child.terminate()  # as systemd does with all processes; workers wait for the main process
     streams = [asyncio.create_task(free_seats()) for _ in range(6)]
@@ -72,7 +75,7 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
     assert await _metric(platform, REGISTERED) == PEOPLE
     assert await _metric(platform, PLANNED) == PEOPLE
     [mail] = platform.mails("person1@")
-    async with platform.organizer(key) as http:  # it looks for everything in the log that names the person
+    async with platform.organizer(key) as http:  # an erasure searches the log for the person's records
         erased = await http.post(
             f"/v1/events/{event}/erasures", json={"email": person(1)["contact"]["email"]}
         )
@@ -88,7 +91,7 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
 
     statuses = await asyncio.gather(*map(register, range(PEOPLE, 300)))
     assert 429 in statuses
-    assert statuses.count(201) <= 200 - PEOPLE, "each process gave a whole burst"
+    assert statuses.count(201) <= 200 - PEOPLE, "the processes must share one burst limit"
 
     children = platform.children()
     await platform.kill()

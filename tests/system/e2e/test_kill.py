@@ -1,4 +1,8 @@
-"""An acknowledged command survives kill -9 at any instant."""
+"""Tests that acknowledged registrations survive kill -9 of a real server at any instant.
+
+A 202 response acknowledges that a request is in the log, and a 201 or 409 carries its decision. `arrival` is
+the request's position in the log, as "generation.offset". The sample event has 100 seats.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +59,7 @@ class Crowd:
                         headers={"idempotency-key": key_of(number), "prefer": wait},
                     )
             except httpx.HTTPError:
-                await asyncio.sleep(0)  # the server died; `up` is set after its restart
+                await asyncio.sleep(0)  # the server died; the loop waits for its restart
                 continue
             assert response.status_code in (201, 202, 409, 503), response.text
             if response.status_code == 202:

@@ -1,4 +1,8 @@
-"""The lifecycle of a real server: a basic registration, graceful shutdown, and starting on damaged data."""
+"""Tests the lifecycle of a real server: a registration, graceful shutdown, and starting on damaged data.
+
+`log.db` holds the accepted commands, and `ledger.db` the state that results from them. `veltrix audit`
+replays the log and compares the result with the ledger.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Invoices are attached to the mails about an order, without delaying mails that have no invoice."""
+"""Tests that a real server attaches invoices to order mails, without delaying mails that have no invoice.
+
+A ticket of the `TAXED` event costs €119. The tests share one server, so each uses its own person numbers,
+such as 4712 for person4712@example.org.
+"""
 
 import email
 import email.policy
@@ -63,6 +67,7 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
 
 
 async def test_mails_without_an_invoice_do_not_wait(shared_platform: ServerProcess):
+    """Persons 900 to 909 request invoices. Person 910 orders last without one, and overtakes person 909."""
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)

@@ -1,7 +1,8 @@
-"""After kill -9, a mail or webhook is duplicated only as often as an attempt's outcome is recorded as
-unknown.
+"""Tests how often notices (mails and webhooks) are duplicated after kill -9 of a real server.
 
-Mails go to a real SMTP server with STARTTLS and a login, and webhooks to a receiver that verifies them.
+An interrupted delivery attempt is recorded as "unknown" and retried when its lease expires, so there must be
+no more duplicates than unknown attempts. A notice's `fact` identifies the change that caused it. Mails go to
+a local SMTP server with STARTTLS and a login, and webhooks to a local receiver.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path)
                 receiver.request_arrived.clear()
                 await receiver.request_arrived.wait()
         await platform.kill()
-        before = len(receiver.ids)
+        received_before_kill = len(receiver.ids)
         receiver.behaviour = accept
         await platform.start()
         async with platform.organizer(key) as client:
@@ -75,7 +76,7 @@ async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path)
     assert len({view["notice"]["fact"] for view in webhooks}) == len(webhooks) == PEOPLE
     assert len({view["notice"]["fact"] for view in mails}) == len(mails) == PEOPLE
     assert set(receiver.ids) == {view["notice"]["id"] for view in webhooks}
-    assert 1 <= before <= duplicates <= unknown
+    assert 1 <= received_before_kill <= duplicates <= unknown
     assert len(platform.mails()) == PEOPLE, "the spool must not store a notice twice"
 
 
@@ -101,7 +102,7 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
         async with asyncio.timeout(START_TIMEOUT_S):
             await server.reached.wait()
         await platform.kill()
-        before = len(server.accepted)
+        received_before_kill = len(server.accepted)
         server.mute = False
         server.release.set()
         await platform.start()
@@ -113,4 +114,4 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
     assert len({view["notice"]["fact"] for view in mails}) == len(mails) == PEOPLE
     assert sorted(to for to, _ in messages) == [f"person{number}@example.org" for number in range(PEOPLE)]
     assert all(login == {"tls": True, "login": True} for *_, login in server.accepted)
-    assert 1 <= before <= messages.total() - len(messages) <= unknown
+    assert 1 <= received_before_kill <= messages.total() - len(messages) <= unknown

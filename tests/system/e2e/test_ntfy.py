@@ -19,6 +19,7 @@ from veltrix.observability.prometheus import Target
 
 @pytest.fixture
 def topic(engine_tools, tmp_path):
+    """The URL of a topic on a local ntfy server."""
     program, config, address = (
         engine_tools.own / "bin/ntfy",
         tmp_path / "ntfy.yml",
@@ -48,14 +49,14 @@ async def test_a_subscriber_reads_the_tasks_and_a_test_message(platform, topic):
     async with (
         platform.organizer(key) as api,
         platform.public() as public,
-        httpx.AsyncClient(timeout=60) as phone,
+        httpx.AsyncClient(timeout=60) as subscriber,
     ):
         await public.post(
             f"/v1/events/{event}/registrations", json=applicant, headers={"idempotency-key": key_of(1)}
         )
         assert (await api.get("/v1/tasks")).json()["complete"]
         endpoint = (await api.post("/v1/endpoints", json={"url": topic, "format": "ntfy"})).json()["endpoint"]
-        async with phone.stream("GET", f"{topic}/json?since=all") as stream:
+        async with subscriber.stream("GET", f"{topic}/json?since=all") as stream:
             lines = (json.loads(line) async for line in stream.aiter_lines())
             messages = (line async for line in lines if line["event"] == "message")
             pushed = await anext(messages)
@@ -87,9 +88,9 @@ async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic,
 
     with (
         closing(FaultyStripe(prompt=True)) as stripe,
-        httpx.stream("GET", f"{topic}/json", timeout=WITHIN_S, trust_env=False) as phone,
+        httpx.stream("GET", f"{topic}/json", timeout=WITHIN_S, trust_env=False) as subscriber,
     ):
-        pushed = phone.iter_lines()
+        pushed = subscriber.iter_lines()
         platform.settings = {
             "VELTRIX_PAYMENTS_STRIPE_URL": stripe.url,
             "VELTRIX_HTTP_PROCESSES": "2",

@@ -1,4 +1,7 @@
-"""2,000 people buy at once while the payment provider accepts only 25 requests per second."""
+"""Load test in which 2,000 people buy at once while a fake Stripe accepts only 25 requests per second.
+
+Buyers wait on a page that refreshes itself and must show an estimate if the wait is long.
+"""
 
 import asyncio
 import json
@@ -56,7 +59,7 @@ async def timed_register(client, event, number):
     return json.loads(response.body)["link"], time.monotonic() - began_s
 
 
-async def buy_ticket(browsers, double, event, number):
+async def buy_ticket(browsers, fake_stripe, event, number):
     """Order, wait for the payment page and pay. Return the actual and the first announced wait in seconds."""
     link, _ = await timed_register(browsers, event, number)
     began_s, estimate_s = time.monotonic(), 0
@@ -65,7 +68,7 @@ async def buy_ticket(browsers, double, event, number):
     while True:
         assert page.status == 200, page.body
         after_s, next_url = REFRESH.search(page.body.decode()).groups()
-        if next_url.startswith(double.url):
+        if next_url.startswith(fake_stripe.url):
             break
         if estimate := WAIT_ESTIMATE.search(page.body.decode()):
             estimate_s = estimate_s or int(estimate[1]) * (60 if estimate[2] == "minute" else 1)
@@ -75,7 +78,7 @@ async def buy_ticket(browsers, double, event, number):
     assert estimate_s or waited_s < UNANNOUNCED_WAIT_MAX_S, (
         f"somebody waited {waited_s:.0f} s and was not told how long"
     )
-    assert double.pay(next_url.rpartition("/")[2])
+    assert fake_stripe.pay(next_url.rpartition("/")[2])
     back = await browsers.request("GET", f"/r/{link}/paid?lang=en")
     assert back.status == 303
     return took_s, estimate_s
@@ -94,17 +97,17 @@ async def median_registration_s(browsers, event, first, until):
 @asynccontextmanager
 async def rate_limited_shop(platform):
     """Connect the platform to a rate-limited fake Stripe, and yield the fake and an API key."""
-    double = stripe.StripeDouble(per_second=25, prompt=True)
+    fake_stripe = stripe.StripeDouble(per_second=25, prompt=True)
     await platform.stop()
-    platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
+    platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": fake_stripe.url}
     await platform.start()
-    double.endpoint = f"{platform.url}/payment-notices/stripe/acme"
+    fake_stripe.endpoint = f"{platform.url}/payment-notices/stripe/acme"
     key = await platform.key()
-    account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
+    account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": fake_stripe.signing_secret}
     async with platform.organizer(key) as organizer:
         assert (await organizer.put("/v1/payment-account", json=account)).status_code == 200
-    yield double, key
-    double.close()
+    yield fake_stripe, key
+    fake_stripe.close()
 
 
 @pytest.mark.slow
@@ -113,17 +116,19 @@ async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_lim
     platform: ServerProcess,
 ) -> None:
     """The latency of another event during the rush is printed, but not asserted."""
-    async with rate_limited_shop(platform) as (double, key):
+    async with rate_limited_shop(platform) as (fake_stripe, key):
         pools = [{"key": "main", "capacity": PEOPLE}]
         event = await platform.open_event(key, slug="paid", pools=pools, payment={"online": {}})
-        other = await platform.open_event(key, slug="other", pools=pools)
-        browsers, others = Browsers(platform.url), Browsers(platform.url)
-        before_s = await median_registration_s(others, other, 50_000, asyncio.ensure_future(asyncio.sleep(5)))
+        other_event = await platform.open_event(key, slug="other", pools=pools)
+        browsers, other_browsers = Browsers(platform.url), Browsers(platform.url)
+        before_s = await median_registration_s(
+            other_browsers, other_event, 50_000, asyncio.ensure_future(asyncio.sleep(5))
+        )
         began_s = time.monotonic()
         rush = asyncio.gather(
-            *(buy_ticket(browsers, double, event, number) for number in range(1, PEOPLE + 1))
+            *(buy_ticket(browsers, fake_stripe, event, number) for number in range(1, PEOPLE + 1))
         )
-        during_s = await median_registration_s(others, other, 60_000, rush)
+        during_s = await median_registration_s(other_browsers, other_event, 60_000, rush)
         waited = sorted(await rush)
         took_s, cpu = time.monotonic() - began_s, psutil.Process(platform.process.pid).cpu_times()
         rows = []
@@ -131,14 +136,14 @@ async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_lim
             await asyncio.sleep(1)
             rows = await platform.export(key, event)
         await browsers.close()
-        await others.close()
-        complete = [page for page in double.payments.values() if page.state == "complete"]
+        await other_browsers.close()
+        complete = [page for page in fake_stripe.payments.values() if page.state == "complete"]
     sys.stdout.write(
         f"{PEOPLE} paid in {took_s:.0f} s; payment page after {waited[PEOPLE // 2][0]:.0f} s (median), "
         f"{waited[-1][0]:.0f} s (longest, {waited[-1][1]} s were told); "
-        f"refused as too many: {double.refused_as_too_many}; "
+        f"refused as too many: {fake_stripe.refused_as_too_many}; "
         f"CPU of the platform: {cpu.user + cpu.system:.0f} s; "
         f"another event: {before_s * 1000:.0f} ms before, {during_s * 1000:.0f} ms meanwhile\n"
     )
-    assert len(complete) == len(double.payments) == PEOPLE
-    assert double.refused_as_too_many < PEOPLE / 10
+    assert len(complete) == len(fake_stripe.payments) == PEOPLE
+    assert fake_stripe.refused_as_too_many < PEOPLE / 10

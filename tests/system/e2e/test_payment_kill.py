@@ -1,4 +1,8 @@
-"""A payment and its refund survive kill -9 at each of their steps: nothing is lost or happens twice."""
+"""Tests that a payment and its refund are neither lost nor repeated when the server is killed at any step.
+
+The payment providers are fakes. `Buyer.die_at` arranges a kill -9 of the server at a request to the provider,
+and `Buyer.deaths` counts those kills.
+"""
 
 from __future__ import annotations
 
@@ -30,25 +34,25 @@ MOMENTS = [
 @pytest.mark.timeout(600)
 async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -> None:
     """Each buyer ends up with one ticket, one payment and one refund."""
-    double = stripe.StripeDouble()
+    fake_provider = stripe.StripeDouble()
     await platform.stop()
-    platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
+    platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": fake_provider.url}
     await platform.start()
-    buyer = Buyer(platform, double, await platform.key())
-    account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
+    buyer = Buyer(platform, fake_provider, await platform.key())
+    account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": fake_provider.signing_secret}
     await buyer.request("PUT", "/v1/payment-account", account)
     event = await platform.open_event(await platform.key(), payment={"online": {}})
-    for number, moment in enumerate(MOMENTS, start=1):
-        double.notices.clear()
+    for number, kill_point in enumerate(MOMENTS, start=1):
+        fake_provider.notices.clear()
         buyer.sent.clear()
-        buyer.die_at(*moment)
+        buyer.die_at(*kill_point)
         payment = await buyer.buy(event, number)
         # The refund may be done before a delayed kill.
         await buyer.until(f"/v1/events/{event}", lambda _, deaths=number: buyer.deaths >= deaths)
-        assert buyer.deaths == number, moment
+        assert buyer.deaths == number, kill_point
         checkouts = [
             checkout
-            for checkout in double.payments.values()
+            for checkout in fake_provider.payments.values()
             if checkout.sent["client_reference_id"] == payment["id"]
         ]
         assert [
@@ -58,7 +62,7 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -
     assert [row["status"] for row in rows] == ["confirmed"] * len(MOMENTS)
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
-    double.close()
+    fake_provider.close()
 
 
 async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platform: ServerProcess) -> None:
@@ -66,20 +70,20 @@ async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platfo
 
     The buyer's return confirms the ticket.
     """
-    with closing(mollie.MollieDouble()) as double:
+    with closing(mollie.MollieDouble()) as fake_provider:
         await platform.stop()
-        platform.settings |= {"VELTRIX_PAYMENTS_MOLLIE_URL": double.url}
+        platform.settings |= {"VELTRIX_PAYMENTS_MOLLIE_URL": fake_provider.url}
         await platform.start()
         key = await platform.key()
-        buyer = Buyer(platform, double, key)
-        await buyer.request("PUT", "/v1/payment-account", double.account)
+        buyer = Buyer(platform, fake_provider, key)
+        await buyer.request("PUT", "/v1/payment-account", fake_provider.account)
         event = await platform.open_event(key, payment={"online": {}})
         order = await buyer.request("POST", f"/v1/events/{event}/registrations", person(1), 1)
         path = f"/v1/registrations/{order['registration']['id']}"
         buyer.die_at(("POST", "payments"), "after", 0.0)
         payment = await buyer.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
-        checkout = double.payments[payment["url"].rpartition("/")[2]]
-        assert double.pay(checkout.id)
+        checkout = fake_provider.payments[payment["url"].rpartition("/")[2]]
+        assert fake_provider.pay(checkout.id)
         async with platform.public() as http:
             await http.get(httpx.URL(checkout.sent["redirectUrl"]).path)
         await buyer.until(path, lambda body: body["registration"]["status"] == "confirmed")

@@ -1,4 +1,7 @@
-"""One purchase on a real server, through its pages and forms, without a browser."""
+"""Tests one purchase on a real server through its HTML forms, without a browser.
+
+The payment uses test mode (the provider `practice`), which moves no real money.
+"""
 
 import html
 import re

@@ -26,6 +26,7 @@ async def platform(tmp_path):
 async def test_only_confirmed_attendees_are_reminded_once_a_day_before_the_start(
     platform: SkewedClockPlatform,
 ) -> None:
+    """Eight mails are expected: three for the orders, two reminders, and three about the new start time."""
     key = await platform.key()
     now = datetime.now(UTC).replace(microsecond=0)  # an event begins at a whole second
     start = now + timedelta(hours=24, seconds=AHEAD_S)

@@ -1,5 +1,8 @@
-"""Restoring older database files: erasures stay in force, decisions are replayed, and mails are not
-repeated.
+"""Tests a real server after some of its database files were lost or replaced by older copies.
+
+`log.db` holds the commands, `ledger.db` the decisions on them, `vault.db` the keys that encrypt personal
+data, and `notices.db` the mail queue. Erasures must stay in force, missing decisions must be replayed, and
+mails must not be repeated. `follow_advice` runs the repair command that the server suggests.
 """
 
 from __future__ import annotations
@@ -42,8 +45,8 @@ async def _register(platform: ServerProcess, event: str, *numbers: int) -> list[
 
 async def _erase(platform: ServerProcess, key: str, event: str) -> None:
     async with platform.organizer(key) as client:
-        erased = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
-        assert erased.is_success, erased.text
+        response = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
+        assert response.is_success, response.text
 
 
 def _decision_fields(rows: list[dict[str, Any]]) -> list[tuple[object, ...]]:
@@ -70,7 +73,7 @@ def _restore_files(platform: ServerProcess, backup: Path) -> None:
 async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: ServerProcess) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
-    erased, other = await _register(platform, event, 1, 2)
+    erased_link, other_link = await _register(platform, event, 1, 2)
     assert await platform.stop() == 0
     backup = _back_up(platform, "vault.db")
     await platform.start()
@@ -82,9 +85,9 @@ async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Serve
     await follow_advice(platform)
     await platform.start()
     async with platform.public() as http:
-        registration = (await http.get(f"/v1/registrations/{erased}")).json()
+        registration = (await http.get(f"/v1/registrations/{erased_link}")).json()
         assert (registration["erased"], registration["contact"]) == (True, None)
-        assert "person2@example.org" in (await http.get(f"/v1/registrations/{other}")).text
+        assert "person2@example.org" in (await http.get(f"/v1/registrations/{other_link}")).text
     assert await platform.stop() == 0
     assert erased_key not in _keys(platform.directory)
 
@@ -95,7 +98,7 @@ async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_
     """The audit then reports the two later orders, whose keys the older vault lacks."""
     key = await platform.key()
     event = await platform.open_event(key)
-    (erased,) = await _register(platform, event, 1)
+    (erased_link,) = await _register(platform, event, 1)
     assert await platform.stop() == 0
     backup = _back_up(platform, "vault.db", "ledger.db")
     await platform.start()
@@ -107,7 +110,7 @@ async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_
     await follow_advice(platform)
     await platform.start()
     async with platform.public() as http:
-        registration = (await http.get(f"/v1/registrations/{erased}")).json()
+        registration = (await http.get(f"/v1/registrations/{erased_link}")).json()
         assert (registration["erased"], registration["contact"]) == (True, None)
     assert _decision_fields(await platform.export(key, event)) == before
     code, out = await platform.run("audit", "--json")
@@ -191,6 +194,7 @@ async def test_server_refuses_to_start_until_an_interrupted_restore_is_completed
 async def test_lost_log_is_replaced_by_a_new_generation_that_keeps_links_and_order(
     platform: ServerProcess, tmp_path: Path
 ) -> None:
+    """An arrival number is "generation.offset". Only the fourth order is in the new log, generation 1."""
     key = await platform.key()
     event = await platform.open_event(key, pools=[{"key": "main", "capacity": 2}])
     links = await _register(platform, event, 1, 2, 3)

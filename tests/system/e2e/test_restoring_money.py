@@ -1,4 +1,8 @@
-"""An older backup is restored while Stripe remembers what was paid and refunded since."""
+"""Tests restoring a backup that lacks later payments and refunds, which a fake Stripe still has.
+
+`veltrix restore` compares the data with the provider. Its verdict is OPEN while differences remain for the
+organizer to resolve, and PASS afterwards. A ticket costs €25.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +30,10 @@ async def buy(client: Buyer, event: str, number: int):
     order = await client.request("POST", f"/v1/events/{event}/registrations", person(number), number)
     path = f"/v1/registrations/{order['registration']['id']}"
     payment = await client.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
-    page = payment["url"].rpartition("/")[2]
-    assert client.double.pay(page)
+    checkout_id = payment["url"].rpartition("/")[2]
+    assert client.double.pay(checkout_id)
     await client.until(path, lambda body: body["registration"]["status"] == "confirmed")
-    return path, payment["id"], client.double.payments[page]
+    return path, payment["id"], client.double.payments[checkout_id]
 
 
 async def test_the_restore_passes_only_once_the_money_is_settled(platform: ServerProcess, tmp_path) -> None:
@@ -42,11 +46,13 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         client, event = Buyer(platform, stripe, key), await platform.open_event(key, **ONLINE)
         account = {"provider": "stripe", "secret": stripe.secret, "notice_secret": stripe.signing_secret}
         await client.request("PUT", "/v1/payment-account", account)
-        ada, ada_payment, ada_page = await buy(client, event, 1)
+        ada_path, ada_payment, ada_checkout = await buy(client, event, 1)
         assert (await platform.run("backup", str(tmp_path / "backups")))[0] == 0
-        _, _, lost_page = await buy(client, event, 2)
-        await client.request("POST", f"{ada}/refunds", {"payment": ada_payment, "amount_minor": 250}, 100)
-        await until(lambda: bool(ada_page.refunds), "the refund")
+        _, _, lost_checkout = await buy(client, event, 2)
+        await client.request(
+            "POST", f"{ada_path}/refunds", {"payment": ada_payment, "amount_minor": 250}, 100
+        )
+        await until(lambda: bool(ada_checkout.refunds), "the refund")
         await platform.stop()
         shutil.rmtree(platform.directory)
 
@@ -55,7 +61,7 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         assert (code, "PASS:" in out, "VERDICT OPEN: the services can be started" in out) == (0, False, True)
         assert "took over 0 payments and 1 refunds" in out
         assert "Card Holder <person2@example.org> paid €25.00" in out
-        assert f"pi_{lost_page.id}" in out
+        assert f"pi_{lost_checkout.id}" in out
         assert "Person 1 <person1@example.org> was refunded €2.50 for a ticket that is still valid" in out
         assert not platform.mails("person2@")
 
@@ -68,13 +74,13 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         code, out = await platform.run("restore", "--check")
         assert (code, "person2@example.org" in out, "VERDICT OPEN" in out) == (1, True, True)
         assert (await platform.run("restore", "--check", "--new-log"))[0] == 2
-        await client.request("POST", f"{ada}/cancel", {}, 101)
-        await client.request("POST", f"{ada}/money-returns", {}, 102)
-        await until(lambda: ada_page.refunded == 2500, "the rest of the refund")
+        await client.request("POST", f"{ada_path}/cancel", {}, 101)
+        await client.request("POST", f"{ada_path}/money-returns", {}, 102)
+        await until(lambda: ada_checkout.refunded == 2500, "the rest of the refund")
         (item,) = (await client.request("GET", "/v1/unaccounted-payments"))["items"]
         await client.request("POST", f"/v1/unaccounted-payments/{item['id']}/settle", {"action": "refund"})
-        await client.until(ada, lambda body: body["registration"]["payment"]["paid_minor"] == 0)
-        assert (ada_page.refunds[0].amount, lost_page.refunded) == (250, 2500)
+        await client.until(ada_path, lambda body: body["registration"]["payment"]["paid_minor"] == 0)
+        assert (ada_checkout.refunds[0].amount, lost_checkout.refunded) == (250, 2500)
         await client.request("POST", "/v1/restore/resolve", {"resume_sales": [event]})
         assert await platform.run("payments", "check") == (0, "Compared 2 payments: no differences.\n")
         code, out = await platform.run("restore", "--check", "--json")
@@ -94,8 +100,10 @@ async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp
     platform.settings["VELTRIX_PROCESSING_RULES_VERSION"] = rules_version
     with restored_provider(release.provider_state("embedded")) as stripe:
         use_provider(platform, stripe)
-        paid = [page for page in stripe.payments.values() if page.state == "complete"]
-        stripe.refund_in_dashboard(next(page.id for page in paid if not (page.refunds or page.disputed)), 100)
+        paid = [checkout for checkout in stripe.payments.values() if checkout.state == "complete"]
+        stripe.refund_in_dashboard(
+            next(checkout.id for checkout in paid if not (checkout.refunds or checkout.disputed)), 100
+        )
         report = json.loads((await platform.run("restore", "--json"))[1])
         assert report["counts"] == {"payments": len(paid), "payments_taken_over": 0, "refunds_taken_over": 1}
         kinds = {item["kind"] for item in report["open_items"]}

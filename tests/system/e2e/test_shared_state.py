@@ -60,6 +60,7 @@ async def test_concurrent_imports_of_one_list_register_nobody_twice(two_processe
 
 
 async def test_access_code_guess_limit_is_shared_between_processes(two_processes: SharedPlatform) -> None:
+    """Twenty guesses exceed the limit. The assertion tolerates two lost counter updates."""
     key = await two_processes.key()
     event = await two_processes.open_event(key, access_codes=[{"code": "summer"}])
 
@@ -112,11 +113,11 @@ async def test_new_ticket_type_is_immediately_known_to_every_process(two_process
     key = await two_processes.key()
     event = await two_processes.open_event(key)
     categories = (await send_request(two_processes, key, "GET", f"/v1/events/{event}")).json()["categories"]
-    keys = [{"key": ticket_type["key"], "pools": ticket_type["pools"]} for ticket_type in categories]
+    ticket_types = [{"key": ticket_type["key"], "pools": ticket_type["pools"]} for ticket_type in categories]
     for number in range(15):
-        keys.append({"key": f"new-{number}", "pools": keys[0]["pools"]})
+        ticket_types.append({"key": f"new-{number}", "pools": ticket_types[0]["pools"]})
         changed = await send_request(
-            two_processes, key, "PATCH", f"/v1/events/{event}", json={"categories": keys}
+            two_processes, key, "PATCH", f"/v1/events/{event}", json={"categories": ticket_types}
         )
         assert changed.status_code == 200, changed.text
         row = f"name,email,categories\nAda,ada@example.org,new-{number}\n"

@@ -1,4 +1,7 @@
-"""Clients that hold connections open without finishing a request, on a server with a low open-file limit."""
+"""Tests a server with a low open-file limit while clients hold connections without finishing a request.
+
+In the JSON of `veltrix doctor`, `looks` are the checks, `said` is a check's message, and `poor` is a warning.
+"""
 
 from __future__ import annotations
 

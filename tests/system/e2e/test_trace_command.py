@@ -1,4 +1,8 @@
-"""`veltrix trace` reconstructs a registration's steps from the log, the ledger and the notices."""
+"""Tests `veltrix trace`, which lists the timed steps of a registration, against a real server.
+
+A command is requested ("asked"), appended to the log and decided. The result is then published to the other
+services, and its mail is queued ("planned") and sent.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""One registration's trace, from the request to the accepted mail, as a real collector receives it."""
+"""Tests the OpenTelemetry spans that a real server sends to a collector, from the request to the sent mail.
+
+Commands are processed in batches. A batch has its own span, which is linked with those of its requests.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
-"""Invoice PDFs for mails are rendered in the background.
+"""Tests the background rendering of invoice PDFs for mails.
 
-If that fails or takes too long, the mail gets a link.
+If it fails or is too slow, the mail gets a link.
 
-`find` returns the attachments, or a number of seconds to wait while they are being rendered.
+`find` takes the id of a mail (`ntc_…`) and returns its attachments, or the seconds to wait while they are
+being rendered. An attachment with empty content stands for a link.
 """
 
 import asyncio
@@ -98,7 +99,7 @@ class PausedIsolation:
         if not self.paused_s:
             self.paused_s = 600
             raise TaskFailed(Limit.TIME)
-        return BytesIO(b"[4]\n%PDF")
+        return BytesIO(b"[4]\n%PDF")  # the list of PDF sizes, then the PDFs
 
 
 async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypatch):
@@ -143,7 +144,10 @@ async def test_mail_with_a_multi_date_invoice_shows_the_total_and_not_the_first_
 
 
 async def test_the_mail_with_a_corrected_booking_invoice_does_not_show_the_refund_of_one_date():
-    """Of €75, €65 is refunded. The new invoice has only the first date's fee; that date refunds €15."""
+    """Three dates of €25 are cancelled. The first refunds 60% (€15) and the others everything.
+
+    The new invoice therefore has only the first date's cancellation fee of €10.
+    """
     async with online_shop() as (platform, _, _event):
         events, (first, *_) = await book_dates_payable_at_door(
             platform, returning=True, refund_steps=[{"hours": 0, "percent": 60}]

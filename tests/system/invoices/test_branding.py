@@ -35,11 +35,11 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
             "id"
         ]
         path = f"/v1/registrations/{registration_id}/invoices/1/pdf"
-        first = (await platform.organizer.get(path)).content
-        assert b"/Subtype/Image" in first
+        original_pdf = (await platform.organizer.get(path)).content
+        assert b"/Subtype/Image" in original_pdf
         for colour in ("#006600", "#0000aa"):
             await set_branding(platform, colour)
-        assert (await platform.organizer.get(path)).content == first
+        assert (await platform.organizer.get(path)).content == original_pdf
 
         await platform.organizer.put("/v1/branding", json={})
         await request_invoice(platform, (await register_buyer(platform, event, "Bo"))[1])
@@ -48,14 +48,14 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
             await base.event_cache.find(event),
         )
         with zipfile.ZipFile(io.BytesIO(await books(platform, registration.invoices[0].date[:7]))) as archive:
-            assert archive.read("PARTY-0001.pdf") == first
+            assert archive.read("PARTY-0001.pdf") == original_pdf
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")
         files = await invoice_attachments(platform, Processes(1))
         [mailed] = await wait_for_attachments(
             files, "ntc_1", entry.event, registration, registration.invoices, "en"
         )
         await files.close()
-        assert mailed.content == first
+        assert mailed.content == original_pdf
 
         await platform.service.features.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
         await set_branding(platform, "#111111")

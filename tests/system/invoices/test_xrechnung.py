@@ -1,4 +1,8 @@
-"""Invoices to German public bodies obey the official rules of XRechnung 3.0 and of EN 16931."""
+"""Validates electronic invoices to German public bodies with the official Schematron rules.
+
+EN 16931 is the European standard for electronic invoices, and XRechnung 3.0 is its stricter German profile.
+The samples use the German VAT rates of 19% and 7%.
+"""
 
 import zipfile
 from dataclasses import replace

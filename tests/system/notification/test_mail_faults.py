@@ -1,5 +1,7 @@
-"""Mail delivery through a failing SMTP server: every notice is eventually accepted, with bounded
-duplicates.
+"""Tests that every queued mail (notice) gets through a failing SMTP server, with few duplicates.
+
+`harness.publish` hands the new registrations to the notification service, and `service.run` queues their
+mails and attempts to send them.
 """
 
 from __future__ import annotations
@@ -45,15 +47,15 @@ async def notice_statuses(harness: NotificationHarness) -> list[NoticeStatus]:
 )
 async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, reply):
     server = MailServer(answers={step: reply})
-    async with mailing(server, stores) as (harness, parts, _):
+    async with mailing(server, stores) as (harness, service, _):
         event = await harness.event()
         for name in ("Ada", "Bob", "Cyd"):
             await harness.register(event, name)
         await harness.publish()
-        await parts.run()
+        await service.run()
         assert set(await notice_statuses(harness)) == {NoticeStatus.PENDING}
         server.answers.clear()
-        await run_retries(harness, parts)
+        await run_retries(harness, service)
         assert await notice_statuses(harness) == [NoticeStatus.ACCEPTED] * 3
         assert list(arrival_counts(server).values()) == [1, 1, 1]
 
@@ -62,17 +64,17 @@ async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, re
 async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(stores, fault, times):
     """A server that drops the connection has stored the mail, so it arrives twice. One that hangs has not."""
     server = MailServer()
-    async with mailing(server, stores, timeout_s=0.3) as (harness, parts, _):
+    async with mailing(server, stores, timeout_s=0.3) as (harness, service, _):
         event = await harness.event()
         for name in ("Ada", "Bob"):
             await harness.register(event, name)
         await harness.publish()
         setattr(server, fault, "DATA")
-        await parts.run()
+        await service.run()
         assert await notice_statuses(harness) == [NoticeStatus.UNKNOWN] * 2
         setattr(server, fault, "")
         server.release.set()
-        await run_retries(harness, parts)
+        await run_retries(harness, service)
         assert await notice_statuses(harness) == [NoticeStatus.ACCEPTED] * 2
         assert list(arrival_counts(server).values()) == [times, times]
         assert len({mail[2] for mail in server.accepted}) == 2
@@ -81,24 +83,28 @@ async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(
 async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
     server = MailServer()
     faults = ["", "", "", "drop", "", "", "421 4.3.2 bye", "", "451 4.7.1 slow", ""]
-    turns = iter(range(10_000))
+    attempt_numbers = iter(range(10_000))
     real_reply = server._reply_to
 
     async def failing(step, smtp):
-        fault = faults[next(turns) % len(faults)] if step == "DATA" and len(server.accepted) < 40 else ""
+        fault = (
+            faults[next(attempt_numbers) % len(faults)]
+            if step == "DATA" and len(server.accepted) < 40
+            else ""
+        )
         server.drop = step if fault == "drop" else ""
         if fault and fault != "drop":
             return fault
         return await real_reply(step, smtp)
 
     server._reply_to = failing  # type: ignore[method-assign]  # injects the faults
-    async with mailing(server, stores, connections=3) as (harness, parts, _):
+    async with mailing(server, stores, connections=3) as (harness, service, _):
         event = await harness.event(event_with_capacity(60))
         for number in range(60):
             await harness.register(event, f"P{number}")
         await harness.publish()
-        await parts.run()
-        await run_retries(harness, parts)
+        await service.run()
+        await run_retries(harness, service)
         assert Counter(await notice_statuses(harness)) == {NoticeStatus.ACCEPTED: 60}
         assert len(arrival_counts(server)) == 60
 

@@ -44,6 +44,10 @@ def test_the_server_cannot_relay(host):
 
 @pytest.mark.parametrize(("port", "first"), [("limited_at_mail", 4), ("limited_at_rcpt", 12)])
 async def test_rate_limited_mails_are_delayed_and_arrive_once(host, tmp_path, port, first):
+    """`port` names the SMTP port with the rate limit.
+
+    Each case uses its own mailboxes, from number `first` on.
+    """
     mailboxes = [f"box{first + number}" for number in range(2 * MAILS_PER_PERIOD)]
     refusals = host.logs().count("rate limit exceeded")
     async with mail_account_harness(tmp_path, tls=host.tls) as harness:
@@ -59,7 +63,9 @@ async def test_rate_limited_mails_are_delayed_and_arrive_once(host, tmp_path, po
 async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mailbox, security):
     """Bounces are matched although the server replaced the Message-ID.
 
-    An address with a full mailbox is not blocked, and the organizer's inbox stays unread.
+    The server rejects `unknown` at once. Mails to `left`, `full` and `gone` bounce later, so the organizer's
+    inbox has three bounces and its own invitation, which must all stay unread. An address with a full mailbox
+    is not blocked.
     """
     imap = {"host": "127.0.0.1", "port": host.imaps if security == "tls" else host.imap, "security": security}
     async with mail_account_harness(tmp_path, tls=host.tls) as harness:

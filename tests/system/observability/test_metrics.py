@@ -1,4 +1,8 @@
-"""Each `Metrics` method updates the expected Prometheus series."""
+"""Tests that each `Metrics` method updates the expected Prometheus series.
+
+Each case has a call, and the expected `(value, labels)` by metric name without the `veltrix_` prefix.
+`CLIENT` and `BROKER` are sample statistics of a Kafka client.
+"""
 
 import pytest
 

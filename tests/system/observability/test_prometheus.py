@@ -25,7 +25,7 @@ from veltrix.observability.prometheus import Target
 
 RATE_WINDOW_S = 10
 METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
-# The first appears only once a notice has to wait, and an embedded platform has no lease.
+# Metrics that may be missing: no mail or webhook has had to wait, and a single server holds no lease.
 ABSENT_METRICS = {"veltrix_notices_waiting", "veltrix_lease_margin_seconds"}
 
 

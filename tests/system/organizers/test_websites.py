@@ -33,17 +33,17 @@ async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
     """The frame is as tall as the form. On another website the browser shows nothing."""
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(waitlist=None)
-        line = f'<script src="{url}/embed.js" data-event="{event}" async></script>'
-        async with serve_website(line) as listed, serve_website(line) as other:
-            await platform.organizer.put("/v1/website", json={"sites": [listed]})
+        script_tag = f'<script src="{url}/embed.js" data-event="{event}" async></script>'
+        async with serve_website(script_tag) as listed_site, serve_website(script_tag) as unlisted_site:
+            await platform.organizer.put("/v1/website", json={"sites": [listed_site]})
             with browser(tmp_path) as tab:
                 await tab.emulate(width=390, dark=False)
-                await tab.open(listed)
+                await tab.open(listed_site)
                 height = await tab.run(WAIT_FOR_FRAME_HEIGHT)
                 assert height > 400
                 assert await tab.run("document.documentElement.scrollWidth <= innerWidth")
                 assert tab.errors == []
-                await tab.open(other)
+                await tab.open(unlisted_site)
                 while not tab.errors:
                     await tab.run("new Promise(requestAnimationFrame)")
                 assert "frame-ancestors" in tab.errors[0]

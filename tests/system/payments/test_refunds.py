@@ -1,4 +1,7 @@
-"""Browser tests of how the order page shows refunds for returned tickets."""
+"""Browser tests of how the order page shows refunds for returned tickets.
+
+Ada buys two tickets of €25, and the event's refund terms give back half of the price.
+"""
 
 from tests.support.browser import browser
 from tests.support.payments.refunds import STEPS, buy_online, cancel_as_attendee
@@ -44,7 +47,11 @@ async def test_return_dialog_shows_the_refund_for_the_selected_tickets(tmp_path)
             await tab.run("[...document.querySelectorAll('dialog [type=radio]')].at(-1).click()")
             text = await tab.run(dialog_text)
             assert ("You get €12.50 back" in text, "2 tickets" in text) == (True, False)
-            assert (await tab.run(is_above), await tab.violations(), await tab.off_screen()) == (
+            assert (
+                await tab.run(is_above),
+                await tab.violations(),
+                await tab.off_screen(),
+            ) == (
                 [True],
                 [],
                 [],

@@ -1,4 +1,7 @@
-"""The content and layout of printed badges and PDF tickets."""
+"""Tests the content and layout of printed badges and PDF tickets.
+
+`labels=5395` selects Avery 5395 sheets, which have eight labels on US Letter paper (612 by 792 points).
+"""
 
 from __future__ import annotations
 
@@ -30,21 +33,24 @@ async def test_badges_have_names_and_codes_where_the_labels_are():
             created = await platform.register(event, person() | {"contact": contact})
             assert created.status_code == 201, created.text
         response = await platform.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
-        first, second = pages_of(response)
-        text = text_of(first)
+        first_page, second_page = pages_of(response)
+        text = text_of(first_page)
         assert "#strong[x] *b* $a$" in text
         assert text.index("Ada Lovelace") < text.index("Zoë Müller"), "by name"
-        left, bottom, right, top = first.get_mediabox()
+        left, bottom, right, top = first_page.get_mediabox()
         assert (right - left, top - bottom) == (612, 792)
         codes = [
             barcode.text
-            for page in (first, second)
+            for page in (first_page, second_page)
             for barcode in zxingcpp.read_barcodes(page.render(scale=3).to_pil())
         ]
         export = (await platform.organizer.get(f"/v1/events/{event}/export?by=seat&format=csv")).text
         assert len(set(codes)) == len(NAMES)
         assert all(code in export for code in codes)
-        first_row = first.get_textpage().get_text_bounded(left=0, right=612, bottom=792 - 42 - 168, top=792)
+        # The top margin is 42 points, and a label is 168 points high.
+        first_row = first_page.get_textpage().get_text_bounded(
+            left=0, right=612, bottom=792 - 42 - 168, top=792
+        )
         assert not first_row.strip()
 
 
@@ -71,7 +77,7 @@ async def test_badges_leave_out_emoji():
         assert not set(text) & set("🌈⭐🚀\0\ufffe")
 
 
-async def test_a_warm_worker_prints_nothing_of_the_previous_document():
+async def test_reused_worker_prints_nothing_of_the_previous_document():
     """Both tickets use the same template in the same process."""
     async with running_platform(isolation=Processes(1)) as platform:
         event, names = await platform.open_event(), ["Ada", "Grace"]

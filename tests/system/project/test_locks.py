@@ -1,4 +1,7 @@
-"""The locked packages install without a compiler. Asks the package index, and installs nothing."""
+"""Tests that every package in the lock files has a wheel for each platform, so that no compiler is needed.
+
+The tests query the package index, but install nothing.
+"""
 
 import subprocess
 import sys

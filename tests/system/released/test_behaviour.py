@@ -1,4 +1,9 @@
-"""The same requests and logs have the same results in the last release and in the working tree."""
+"""Tests that the working tree behaves like the last release.
+
+`play` runs the same stories (scripted scenarios, and random ones by seed) against two checkouts. Every
+difference must match a `Corrected` entry, which has a reason, patterns for the step and the field, and the
+old and new value. The environment variable STORIES selects stories by a regular expression.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +49,7 @@ BREAKS_OF_0_8_0 = [
     Corrected("unpaid tickets", r"cancelled event: GET .*", r".*\.total_minor", 4000, 0),
     Corrected("the first start", r"cancelled event: start #2", r"webhooks\[\]", None),
 ]
+"""Behaviour changes that 0.8.0 released unnoticed. They prove that the comparison finds real regressions."""
 
 
 @pytest.fixture(scope="module")
@@ -57,9 +63,9 @@ def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, full: bool):
     """Statuses, fields, webhooks, exit codes and the recipients of mails are those of the last release."""
-    only = os.environ.get("STORIES")
+    story_filter = os.environ.get("STORIES")
     seeds = range(SEEDS_IN_FULL) if full else SEEDS
-    released, current = play(last_release, ROOT, tmp_path, only or ".*", seeds)
+    released, current = play(last_release, ROOT, tmp_path, story_filter or ".*", seeds)
     assert released
     assert [
         label for label, result in released.items() if ": examples" in label and result["exit_code"]
@@ -71,7 +77,9 @@ def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, ful
     if unintended:
         heading = f"Fix these {len(unintended)} differences, or add them to INTENDED in intended.py:"
         pytest.fail("\n".join([heading, *unintended[:100]]), pytrace=False)
-    assert only or [entry.why for entry in INTENDED if not any(map(entry.explains, differences))] == []
+    assert (
+        story_filter or [entry.why for entry in INTENDED if not any(map(entry.explains, differences))] == []
+    )
 
 
 @pytest.mark.slow
@@ -105,16 +113,18 @@ def test_everything_but_additions_and_wording_is_a_difference(changed, fields):
 
 
 def test_the_last_release_decides_new_simulator_logs_alike(last_release: Path, tmp_path: Path, full: bool):
-    """With its newest rules, the release must decide today's commands byte for byte as we do.
+    """The last release must decide newly simulated commands byte for byte as the working tree does.
 
-    Rolling updates depend on that.
+    Both use the release's newest version of the decision rules. Rolling updates depend on this.
     """
     version = max(recorded_versions(last_release / "tests/released/rules"))
-    kinds = (
+    seed_sources = (
         seeds_with({"invoices", "bookings", "cards"}, UNRECORDED_SEED),
         seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED + UNRECORDED_SEED),
     )
-    seeds = [seed for kind in kinds for seed in itertools.islice(kind, SEEDS_IN_FULL if full else 1)]
+    seeds = [
+        seed for source in seed_sources for seed in itertools.islice(source, SEEDS_IN_FULL if full else 1)
+    ]
     logs = [recorded_log(log) for seed in seeds for log in simulated_logs(version, seed)]
     assert sum(step.result.decision["rules_version"] == version for log in logs for step in log.steps) > 100
     file = tmp_path / "logs.json.xz"

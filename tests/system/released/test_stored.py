@@ -1,5 +1,8 @@
-"""Data stored by each earlier release opens with the current code, passes the audit, and gives the
-responses that were recorded with that release.
+"""Tests that data stored by each earlier release opens, passes the audit and gives the recorded responses.
+
+The recordings are of a single server ("embedded") and of a cluster. An incident is a recording made during an
+outage, with mails still queued. While responses are compared, the clock is stopped at the recording's time
+and no commands are processed (`decides=False`).
 """
 
 from __future__ import annotations
@@ -136,7 +139,7 @@ async def test_released_data_directory_reads_the_same_and_accepts_registrations(
 
 
 @pytest.mark.slow
-async def test_the_test_money_that_a_release_booked_is_reversed(tmp_path: Path):
+async def test_test_payments_that_a_release_booked_as_real_are_reversed(tmp_path: Path):
     """Once Stripe reports the payments of 0.9.0 as tests, its journal has no online money left."""
     release = next(release for release in RELEASES if release.folder.name == "0.9.0")
     with restored_provider(release.provider_state("embedded")) as provider, drand_double() as beacon:
@@ -287,7 +290,7 @@ async def test_a_cluster_opens_during_an_incident(
 
 @pytest.mark.slow
 async def test_this_version_can_be_recorded(tmp_path: Path):
-    """Every GET operation of today has an example with a successful answer; recording fails otherwise."""
+    """Recording fails unless every current GET operation has an example with a successful response."""
     await write_embedded(tmp_path, tmp_path)
     assert Release(tmp_path).answers("embedded")
 

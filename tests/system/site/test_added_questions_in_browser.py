@@ -1,4 +1,4 @@
-"""A buyer adds an extra with questions, on a phone."""
+"""Browser test of adding an add-on that has its own questions to an existing order, at phone width."""
 
 from tests.support.browser import browser
 from tests.support.console.browsing import running_console
@@ -15,7 +15,7 @@ QUESTIONS = [
 
 
 async def test_the_dialog_asks_a_dependent_question_after_its_answer(tmp_path):
-    """The script for questions also runs in a dialog."""
+    """The dinner is an add-on to any ticket (`addon_to` is empty). "Allergy" is asked only after a yes."""
     with browser(tmp_path) as tab:
         async with running_console() as (platform, _, _), served(platform) as url:
             await platform.wait_for_rules_adoption()

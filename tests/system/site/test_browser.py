@@ -1,5 +1,9 @@
 """Browser tests of the public pages: accessibility (axe), layout, and the checkout with and without
 JavaScript.
+
+`/e/` is an event's page, `/r/` an order's, and `/o/` an offer to transfer a ticket. In forms and URLs,
+`n.std` is the number of tickets of the type `std`, `s0.` prefixes the first ticket's fields, `q.` a question
+and `a.` an add-on. By default, `std` costs €25 and `vip` €99.
 """
 
 from __future__ import annotations
@@ -38,6 +42,7 @@ FULL_EVENT: dict[str, Any] = CONFERENCE | {
     "access_codes": [{"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}, "uses": 1}],
 }
 VIEWPORTS = ((1280, False), (390, True))
+"""Pairs of the width in pixels and whether dark mode is on."""
 TRIM_API_DOCS = """document.querySelectorAll(".operation ~ .operation").forEach((node) => node.remove())"""
 """JavaScript that keeps one operation per section of the API reference, which has 17,000 similar elements."""
 TOTAL = "document.getElementById('total').textContent"
@@ -64,19 +69,38 @@ async def sample_paths(platform: Platform) -> list[str]:
         f"/v1{path.replace('/r/', '/registrations/')}/offers", json={"seat": seats[0]["number"]}
     )
     ticket_link = platform.signer.ticket_link(order["registration"]["id"], seats[1]["number"], 1)
-    full = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-    free = await platform.open_event(categories=[{"key": "free"}])
-    seated, waiting = [
-        (await platform.register(full, person(name))).json()["link"] for name in ("Eve", "Bob")
+    sold_out_event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
+    free_event = await platform.open_event(categories=[{"key": "free"}])
+    confirmed_link, waitlisted_link = [
+        (await platform.register(sold_out_event, person(name))).json()["link"] for name in ("Eve", "Bob")
     ]
     return [
-        "/", "/docs", f"/e/{event}?seats=2&code=half", f"/e/{event}?n.conf=3&n.eat=1&step=details",
-        f"/e/{full}", f"/e/{full}?step=details", f"/e/{free}", "/docs?operation=register", "/e/evt_x",
-        "/e/acme", path, f"{path}/change", f"{path}/mail", f"/r/{seated}/tickets", f"/r/{ticket_link}",
-        f"/r/{ticket_link}/change", f"/r/{waiting}", f"{path}/details", f"{path}/offer", f"{path}/cancel",
-        f"/o/{offered.json()['offer']}", f"/o/{offered.json()['offer'][:-1]}", f"/tickets/{event}?done=sent",
-        "/docs?q=refund", "/docs/organizers/payments.md",
-    ]  # fmt: skip
+        "/",
+        "/docs",
+        f"/e/{event}?seats=2&code=half",
+        f"/e/{event}?n.conf=3&n.eat=1&step=details",
+        f"/e/{sold_out_event}",
+        f"/e/{sold_out_event}?step=details",
+        f"/e/{free_event}",
+        "/docs?operation=register",
+        "/e/evt_x",
+        "/e/acme",
+        path,
+        f"{path}/change",
+        f"{path}/mail",
+        f"/r/{confirmed_link}/tickets",
+        f"/r/{ticket_link}",
+        f"/r/{ticket_link}/change",
+        f"/r/{waitlisted_link}",
+        f"{path}/details",
+        f"{path}/offer",
+        f"{path}/cancel",
+        f"/o/{offered.json()['offer']}",
+        f"/o/{offered.json()['offer'][:-1]}",
+        f"/tickets/{event}?done=sent",
+        "/docs?q=refund",
+        "/docs/organizers/payments.md",
+    ]
 
 
 async def test_public_pages_have_no_accessibility_violations(tmp_path, full):
@@ -184,7 +208,7 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
             await tab.back("location.pathname.endsWith('/dates')")
             await tab.leave("location.reload()")
             await tab.follow("Buy now")
-            assert await tab.run("location.pathname") == order, "the tab has kept the key"
+            assert await tab.run("location.pathname") == order, "the idempotency key must be reused"
             await tab.open(f"{url}/o/{offer}")
             await type_in(tab, typed)
             await tab.leave("location.reload()")
@@ -206,20 +230,20 @@ def with_longest_texts(value: Any, name: str = "") -> Any:
 
 
 async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
-    long = "W" * limits.NAME_MAX_CHARS
+    long_name = "W" * limits.NAME_MAX_CHARS
     email = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
-    friend = {"category": "conf", "attendee": {"name": long, "email": f"b{email[1:]}"}}
-    event = with_longest_texts(FULL_EVENT) | {"title": long, "venue": long}
+    friend = {"category": "conf", "attendee": {"name": long_name, "email": f"b{email[1:]}"}}
+    event = with_longest_texts(FULL_EVENT) | {"title": long_name, "venue": long_name}
     async with running_platform() as platform:
         event_id = await platform.open_event(**event)
         body = person() | {"seats": [{"category": "conf", "addons": ["rust"]}, friend]}
-        body["contact"] = {"name": long, "email": email}
+        body["contact"] = {"name": long_name, "email": email}
         response = await platform.register(event_id, body)
         assert response.status_code == 201, response.text
         link, seat = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
-        body |= {"payment": "at_door", "contact": {"name": long, "email": f"c{email[1:]}"}}
-        valid = (await platform.register(event_id, body)).json()
-        payer = platform.signer.payer(valid["registration"]["id"], 1)
+        body |= {"payment": "at_door", "contact": {"name": long_name, "email": f"c{email[1:]}"}}
+        confirmed_order = (await platform.register(event_id, body)).json()
+        payer = platform.signer.payer(confirmed_order["registration"]["id"], 1)
         offer = (await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat})).json()[
             "offer"
         ]
@@ -227,11 +251,21 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
             with browser(tmp_path) as tab:
                 await tab.emulate(width=320, dark=False)
                 for path in (
-                    f"/e/{event_id}?n.conf=3&n.eat=1&step=details", f"/e/{event_id}", f"/embed/{event_id}",
-                    "/e/acme", f"/r/{link}", f"/r/{link}/change",
-                    f"/r/{link}/mail", f"/r/{link}/address", f"/o/{offer}", f"/tickets/{event_id}",
-                    "/tickets", f"/r/{valid['link']}", f"/r/{valid['link']}/tickets", f"/pay/{payer}",
-                ):  # fmt: skip
+                    f"/e/{event_id}?n.conf=3&n.eat=1&step=details",
+                    f"/e/{event_id}",
+                    f"/embed/{event_id}",
+                    "/e/acme",
+                    f"/r/{link}",
+                    f"/r/{link}/change",
+                    f"/r/{link}/mail",
+                    f"/r/{link}/address",
+                    f"/o/{offer}",
+                    f"/tickets/{event_id}",
+                    "/tickets",
+                    f"/r/{confirmed_order['link']}",
+                    f"/r/{confirmed_order['link']}/tickets",
+                    f"/pay/{payer}",
+                ):
                     await tab.open(url + path)
                     assert await tab.off_screen() == [], path
                     assert (await tab.run("location.pathname")) == path.partition("?")[0]
@@ -286,8 +320,8 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
         assert (row["payment"]["method"], row["payment"]["total_minor"]) == ("at_door", 17500)
 
 
-async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
-    """If the early ticket is gone before they order, the page shows the new total and keeps their name."""
+async def test_group_order_is_repriced_when_the_early_bird_ticket_sells_out(tmp_path):
+    """Three tickets cost €15 + 2 * €20, and €60 once Eve has taken the only early-bird ticket."""
     steps = [
         {"key": "early", "pools": ["room", "early"], "price": {"amount_minor": 1500}},
         {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
@@ -313,20 +347,21 @@ async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
 
 
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
+    """An invoice needs the buyer's address above €250. The VIP ticket costs one cent more."""
     vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}
     async with invoicing_platform(categories=[vip]) as (platform, event), served(platform) as url:
         other = await platform.open_event(**(TAXED | {"slug": "other"}))
         with browser(tmp_path) as tab:
-            marked = "[...document.querySelectorAll('[aria-invalid]')].map((field) => field.name)"
-            for ordered, missing in (
+            invalid_fields = "[...document.querySelectorAll('[aria-invalid]')].map((field) => field.name)"
+            for event_id, missing in (
                 (other, []),
                 (event, ["invoice.street", "invoice.postal_code", "invoice.city"]),
             ):
-                await tab.open(f"{url}/e/{ordered}?step=details&lang=en")
+                await tab.open(f"{url}/e/{event_id}?step=details&lang=en")
                 await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
                 await tab.click("I need an invoice")
                 await tab.follow("Buy now")
-                assert await tab.run(marked) == missing
+                assert await tab.run(invalid_fields) == missing
                 assert await tab.run("location.pathname.startsWith('/r/')") is not bool(missing)
 
 
@@ -356,7 +391,7 @@ async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
 
 
 async def test_going_back_from_the_payment_changes_the_order(tmp_path):
-    """Both steps name the reservation. The last ticket, the code and the details are still the buyer's."""
+    """Both checkout steps show the reservation. The buyer keeps the last ticket, the code and the details."""
 
     async def app(scope, receive, send):
         await platform.service.app(scope, receive, send)

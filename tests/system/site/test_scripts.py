@@ -32,6 +32,7 @@ REPORT_SEATS_LEFT = b"""
 const tell = () => fetch("/told?" + encodeURI(document.querySelector(".left").textContent));
 new MutationObserver(tell).observe(document.body, { childList: true, subtree: true });
 """
+"""JavaScript that reports the displayed number of free seats to the test, by requesting `/told`."""
 
 
 class FlakyProxy:
@@ -128,7 +129,7 @@ async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_
     async with running_platform() as platform:
         event = await platform.open_event()
         await platform.stop_processing()
-        platform.service.reconfigure(fast_settings(held_requests_max=0))  # in line at once
+        platform.service.reconfigure(fast_settings(held_requests_max=0))  # respond with "queued" at once
         site = FlakyProxy(platform, refusals=1_000, script=SUBMIT_FORM)
         async with open_in_browser(site, f"/e/{event}?lang=en&step=details", tmp_path):
             await site.wait_for_request("GET /v1/decisions/", "/stream")
@@ -157,6 +158,7 @@ async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
 
 
 async def test_seats_left_update_after_a_failed_poll(tmp_path):
+    """The sample event has three seats, so one order leaves two."""
     async with running_platform() as platform:
         event = await platform.open_event()
         site = FlakyProxy(platform, refusals=1, script=REPORT_SEATS_LEFT)

@@ -1,4 +1,8 @@
-"""The seat map in a real browser."""
+"""Browser tests of choosing seats on the seat map, at phone width.
+
+A seat (`spot`) is named "section/row/number". In a hall's plan, `w` marks a wheelchair space and `c` a
+companion seat. In a URL, `n.std=2` selects two tickets of the type `std`.
+"""
 
 import pytest
 
@@ -59,7 +63,10 @@ async def test_seats_are_chosen_and_changed_on_a_phone(tab):
 
 
 async def test_party_is_seated_next_to_its_wheelchair_space(tab):
-    """The companion seat is highlighted too, and the arrow buttons move only the ordinary seats."""
+    """Four seats are highlighted (one "M" each in the SVG path): the three chosen and the companion seat.
+
+    The arrow buttons move only the ordinary seats.
+    """
     async with served_console() as (platform, url, _):
         categories = [{"key": "std", "pools": ["main"]}, {"key": "space", "pools": ["wheelchair"]}]
         hall = "[main]\nA: 1w 2c 3-8\nB: 1-8\nC: 1-6 7c 8w"

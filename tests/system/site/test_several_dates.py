@@ -1,4 +1,4 @@
-"""The checkout of several dates in a real browser."""
+"""Browser test of ordering all three dates of a series (a repeating event) in one checkout."""
 
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
@@ -14,8 +14,10 @@ from tests.support.series.subscriptions import (
 )
 
 
-async def test_a_subscriber_orders_everything_on_a_phone(tmp_path):
-    """A code, an entry time, extras, a seat and a bank transfer apply to all dates."""
+async def test_buyer_orders_all_dates_with_add_ons_and_a_seat_on_a_phone(tmp_path):
+    """A discount code, an entry time slot, add-ons, a seat (`spot`) and a bank transfer apply to all
+    dates.
+    """
     programme = [slot_row("entry", "std"), slot_row("massage", "massage")]
     async with served_console() as (platform, url, _):
         path, events = await three_dates(

@@ -1,4 +1,7 @@
-"""Browser test of booking a date with a pass, a ticket for several visits."""
+"""Browser test of booking a date of a series with a pass, a ticket for several visits (`card` in the API).
+
+The form field `slot` holds the entry time, and `s0.spot` the seat of the first ticket.
+"""
 
 import pytest
 
@@ -21,14 +24,16 @@ async def test_a_pass_holder_chooses_time_or_seat_on_a_phone(tmp_path, changes, 
     with browser(tmp_path) as tab:
         async with served_console() as (platform, url, _):
             series, events = await priced_series(platform, **changes)
-            sale = accepted(await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER))["event"]
-            link = await paid_order(platform, sale, "Ada", 1, "visits-3")
+            pass_event = accepted(await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER))[
+                "event"
+            ]
+            pass_link = await paid_order(platform, pass_event, "Ada", 1, "visits-3")
             await tab.emulate(width=320, dark=False, language="en")
-            await tab.open(f"{url}/r/{link}?all=1")
+            await tab.open(f"{url}/r/{pass_link}?all=1")
             for name, value in ("event", events[1]), (field, choice):
                 await tab.run(f"document.getElementsByName('{name}')[0].form['{name}'].value = '{value}'")
                 await check_page(tab)
                 await tab.follow("Book this date")
-            (visit,) = accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["items"]
+            (visit,) = accepted(await platform.public.get(f"/v1/registrations/{pass_link}/visits"))["items"]
             (ticket,) = (await registration(platform, visit["link"]))["seats"]
             assert ticket[field.removeprefix("s0.")] == choice

@@ -44,6 +44,7 @@ LEFT_EDGES = """(() => {
     return range.getBoundingClientRect().left;
   });
 })()"""
+"""JavaScript that returns the horizontal positions of the IBAN's first three groups."""
 
 
 def english_in(text):
@@ -128,8 +129,9 @@ async def test_a_ticket_is_bought_in_a_long_right_to_left_language(tmp_path):
 
 
 async def test_a_new_language_changes_nothing_until_an_organizer_offers_it(tmp_path):
-    """Once the language is offered, a custom English template still takes precedence and keeps its date
-    format.
+    """Once Polish is offered, a custom English template still takes precedence and keeps its date format.
+
+    Only the first buyer gets the single seat and that template. The others get the standard waitlist mail.
     """
     translate(copy_of_veltrix(tmp_path) / "attendees", "pl", lambda *_: None)
     polish = {"accept-language": "pl, de;q=0.5"}

@@ -38,7 +38,7 @@ async def buy(tab, platform, event, language):
     assert mail["content-language"] == language
 
 
-async def test_an_organizer_offers_all_languages_at_once(tmp_path):
+async def test_ticket_can_be_bought_in_each_additional_language(tmp_path):
     """Each page fits 320 px and passes axe, and the mail is in the buyer's language."""
     platform = ServerProcess(tmp_path / "data")
     try:

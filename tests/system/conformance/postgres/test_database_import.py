@@ -1,4 +1,8 @@
-"""Importing notices, settings, admin actions and the ledger from SQLite files into PostgreSQL."""
+"""Tests `DatabaseImport`, which copies a single server's SQLite files into PostgreSQL.
+
+The copy covers the ledger (events, orders and decisions), the notices (queued mails and webhooks) and the
+`outreach` schema (notification settings, and admin actions such as a replay).
+"""
 
 from __future__ import annotations
 
@@ -60,6 +64,7 @@ async def _fill(directory: Path) -> None:
 async def test_notification_rows_are_imported_and_sequences_continue(
     tmp_path: Path, postgres_server: PostgresServer
 ):
+    """The imported admin action `cmd_1` keeps the number 1, so a new action must get the number 2."""
     await _fill(tmp_path)
     await empty_tables(postgres_server, tmp_path, "veltrix")
     dump = Dump(tmp_path)

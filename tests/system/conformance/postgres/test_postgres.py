@@ -1,4 +1,9 @@
-"""PostgreSQL-specific behaviour: stuck partition owners, unacknowledged COMMITs, the pool, and failover."""
+"""Tests the PostgreSQL ledger on a real server: stuck owners, lost COMMITs, the pool and failover.
+
+The ledger stores the decisions on the commands of each log partition. Only the partition's owner may commit.
+A process becomes the owner by a takeover with a higher term (a fencing token), after which the previous
+owner's commits raise `Fenced`. A partition's head is its stored term and position.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +71,7 @@ async def ledger(server: PostgresServer) -> AsyncIterator[ClosingLedger]:
 
 @pytest.fixture
 async def successor(server: PostgresServer) -> AsyncIterator[ClosingLedger]:
-    """A second ledger that stands for another processing process."""
+    """A second ledger client, which stands for another process of the processing service."""
     opened = await open_ledger(server)
     yield opened
     await opened.close()
@@ -127,14 +132,14 @@ async def test_takeover_terminates_a_stuck_owner_and_rolls_back_its_work(
     ledger: ClosingLedger, successor: ClosingLedger
 ):
     commands = await gateway(ledger)
-    _, late = await prepare_batch(commands)
+    _, uncommitted_batch = await prepare_batch(commands)
     stuck = StuckTransaction(ledger)
     await stuck.wait_until_locked()
     head = await successor.take_over(0, LATER_TERM, "you", LOG)
-    assert (head.term, head.relayed_seq, head.next_offset) == (LATER_TERM, 0, late.old_offset)
+    assert (head.term, head.relayed_seq, head.next_offset) == (LATER_TERM, 0, uncommitted_batch.old_offset)
     assert isinstance(await stuck.wait_for_error(), OutcomeUnknown)
     with pytest.raises(Fenced):
-        await ledger.commit(late)
+        await ledger.commit(uncommitted_batch)
 
 
 async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: ClosingLedger, engine_tools):
@@ -453,7 +458,7 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
 
 @asynccontextmanager
 async def _platform_on(server: PostgresServer, **shared: Any) -> AsyncIterator[Platform]:
-    """The services with their ledger and documents on this server, each under its own role."""
+    """Run the services with their ledger and documents on this server, each under its own role."""
     ledger, postgres = await open_ledger(server), await Postgres.open(settings_of(server, REGISTRATION))
     stores = {"ledger": ledger, "documents": SqlDocuments(PostgresTables(postgres))}
     try:
@@ -494,8 +499,12 @@ async def test_the_list_of_changes_misses_nothing_in_a_failover(
         await assert_complete(platform, reader, 24)
 
 
-async def test_a_page_of_an_organizers_facts_reads_as_much_in_ten_times_the_data(server: PostgresServer):
-    """The query is planned as in a service, while the tables are empty. An index may get one level deeper."""
+async def test_page_of_facts_reads_about_as_many_blocks_with_ten_times_the_data(server: PostgresServer):
+    """Facts are the ledger's change records. The query reads 50 facts of one of 20 organizers.
+
+    As in a service, the query is planned while the tables are empty. The factor 1.5 allows an index to become
+    one level deeper.
+    """
     blocks = []
     async with superuser(server) as connection:
         for name, value in settings_of(server, REGISTRATION).session_settings().items():

@@ -1,4 +1,4 @@
-"""Restoring the databases with `pg_dump` and `pg_restore`."""
+"""Tests that `veltrix cluster prepare` repairs owners and privileges after `pg_dump` and `pg_restore`."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ports.ledger import Term
 
 DATABASES = {"veltrix": False, "veltrix_vault": True}
+"""Whether each database is the vault, which stores the encryption keys."""
 
 
 @pytest.fixture
@@ -69,6 +70,7 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
         return {database: await catalogue(server, database) for database in DATABASES}
 
     async def take_over(term: Term) -> int:
+        """Take ownership of partition 0, which needs the processing role's write privileges."""
         processing = await Postgres.open(replace(settings, user=PROCESSING))
         try:
             return (await PostgresLedger(processing).take_over(0, term, "me", LOG)).next_offset

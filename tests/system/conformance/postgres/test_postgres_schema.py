@@ -1,4 +1,8 @@
-"""The PostgreSQL schema: migrations, constraints, role privileges, and scrubbing of destroyed vault keys."""
+"""Tests the PostgreSQL schema on a real server: migrations, constraints, privileges and key scrubbing.
+
+There are two databases: `PLATFORM` has the orders and the notices (queued mails and webhooks), and `VAULT`
+has the keys that encrypt personal data. Each service connects with its own role, and `OWNER` migrates.
+"""
 
 from __future__ import annotations
 
@@ -297,7 +301,7 @@ async def test_status_counters_match_the_rows_after_concurrent_dispatch(
         status_rows = await admin.fetch("SELECT status, count(*) FROM notification.notices GROUP BY status")
     counted = {NoticeStatus(status): count for status, count in status_rows}
     assert await stores[0].counts() == dict.fromkeys(NoticeStatus, 0) | counted
-    assert sum(counted.values()) == 81
+    assert sum(counted.values()) == 81  # four batches of 20 notices, and one more
     for store in stores:
         await store._postgres.close()
 

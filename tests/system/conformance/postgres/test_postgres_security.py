@@ -1,4 +1,4 @@
-"""PostgreSQL with TLS, client certificates and passwords."""
+"""Tests connecting to a real PostgreSQL server that requires TLS, client certificates and passwords."""
 
 from __future__ import annotations
 

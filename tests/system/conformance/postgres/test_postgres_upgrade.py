@@ -1,6 +1,7 @@
-"""Databases of version 0.1.0 are upgraded, and end up the same as new ones.
+"""Tests that migrating the PostgreSQL databases of version 0.1.0 keeps the data and gives the current schema.
 
-`tests/released/0.1.0` has the two databases of a small cluster, as that version left them.
+`tests/released/0.1.0` has dumps of a small cluster's two databases: `platform` (orders and notifications) and
+`vault` (encryption keys). The ids and counts that the tests expect come from those dumps.
 """
 
 from __future__ import annotations

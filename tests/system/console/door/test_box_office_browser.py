@@ -1,4 +1,8 @@
-"""Browser tests of the box office at phone width: sales, reservations, refunds and the cash summary."""
+"""Browser tests of the box office, the page on which a helper sells tickets at the door with a phone.
+
+A ticket costs €25. The check-in page sets `data-kept` once it is saved for offline use, and `check_page`
+asserts that a page fits the screen and is accessible.
+"""
 
 from tests.support.browser import browser
 from tests.support.console.browsing import running_console
@@ -39,6 +43,7 @@ async def add_ticket(tab):
 
 
 async def test_box_office_cash_adds_up_and_check_in_shows_the_sold_seats(tmp_path):
+    """Three cash tickets minus one refund leave €50. With the card sale, three tickets remain valid."""
     with browser(tmp_path) as tab:
         async with running_console() as (platform, _, _), served(platform) as url:
             await platform.wait_for_rules_adoption()
@@ -67,6 +72,7 @@ async def test_box_office_cash_adds_up_and_check_in_shows_the_sold_seats(tmp_pat
 
 
 async def sell_three(tab):
+    """Sell three seats for cash, and return the ticket codes."""
     for _ in range(3):
         await add_ticket(tab)
     await wait_on_page(tab, "document.querySelector('.total').innerText.includes('€75')")

@@ -1,4 +1,9 @@
-"""Browser tests of the check-in page on a helper's phone: cash payments, offline use, search and camera."""
+"""Browser tests of the check-in page on a helper's phone: cash payments, offline use, search and camera.
+
+`scan` and `result_of` wait for a result that differs from the previous message, and return its kind (such as
+"yes", or "look" if it needs attention) and its text. `payment_of` returns an order's status, cents paid and
+cents due. A ticket costs €25.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,7 @@ def tab(tmp_path_factory):
 
 
 async def open_check_in(tab, platform, url, event):
-    """Open the check-in page as a helper."""
+    """Open the check-in page as a helper, and wait until it is saved for offline use."""
     helper_link = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()
     await tab.emulate(width=320, dark=False, language="en")
     await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
@@ -44,10 +49,10 @@ async def search_guest(tab, name):
 
 
 async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
         (ada,) = await register_tickets(platform, event, "Ada", payment="at_door")
-        held = [
+        unpaid_ids = [
             (await platform.register(event, person(name, payment="transfer"))).json()["registration"]["id"]
             for name in ("Eve", "Bob")
         ]
@@ -74,14 +79,14 @@ async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
             assert "Paid in cash: €25.00" in message
         await tab.offline(False)
         await wait_on_page(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
-        for registration_id in held:
+        for registration_id in unpaid_ids:
             assert await payment_of(platform, registration_id) == ("confirmed", 2500, 0)
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
 
 
 async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         events = await open_dates(
             platform, [3, 3, 3], categories=EVENT["categories"], payment={"at_door": True}
         )
@@ -121,7 +126,7 @@ async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
 
 
 async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmation(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
         response = await platform.register(event, person("Ada", 2, payment="at_door"))
         registration = response.json()["registration"]["id"]
@@ -148,12 +153,12 @@ async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmat
 
 
 async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
-        held = (await platform.register(event, person("Eve", payment="transfer"))).json()["registration"][
-            "id"
-        ]
+        unpaid_id = (await platform.register(event, person("Eve", payment="transfer"))).json()[
+            "registration"
+        ]["id"]
         await open_check_in(tab, platform, url, event)
         await tab.follow("Box office")
         for _ in range(2):
@@ -178,7 +183,7 @@ async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
         await wait_on_page(
             tab, "document.querySelector('[data-part=title]').textContent === 'Payment undone'"
         )
-        assert (await payment_of(platform, held))[1:] == (0, 2500)
+        assert (await payment_of(platform, unpaid_id))[1:] == (0, 2500)
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["checked_in_at"] for row in rows for seat in row["seats"]] == [None] * 3
         assert sum(row["payment"]["paid_minor"] for row in rows) == 0
@@ -186,7 +191,7 @@ async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
 
 async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
     monday = {"key": "monday", "title": "Monday", "categories": ["std"]}
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, check_in_lists=[monday])
         await open_check_in(tab, platform, url, event)
         await tab.follow("Box office")
@@ -196,7 +201,7 @@ async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
 
 async def test_ticket_of_another_event_shows_no_guest_name(tab):
     """The foreign ticket may have the same number as a ticket of this event."""
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event, other = (
             await platform.open_event(**TWENTY_SEATS),
             await platform.open_event(title="Elsewhere", **TWENTY_SEATS),
@@ -211,7 +216,7 @@ async def test_ticket_of_another_event_shows_no_guest_name(tab):
 
 
 async def test_amount_due_says_how_many_tickets_it_covers(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
         response = await platform.register(event, person("Ada", 2, payment="at_door"))
         await open_check_in(tab, platform, url, event)
@@ -226,10 +231,10 @@ async def test_amount_due_says_how_many_tickets_it_covers(tab):
 
 
 async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
-    long, title = "W" * limits.NAME_MAX_CHARS, "W" * limits.TEXT_MAX_CHARS
+    long_name, title = "W" * limits.NAME_MAX_CHARS, "W" * limits.TEXT_MAX_CHARS
     provider = SimulatedProvider()
     async with (
-        running_console(payment_providers={"stripe": provider}) as (platform, _, _b),
+        running_console(payment_providers={"stripe": provider}) as (platform, _, _),
         served(platform) as url,
     ):
         await platform.wait_for_rules_adoption()
@@ -238,13 +243,13 @@ async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
         )
         price = {"amount_minor": limits.PRICE_MAX_MINOR, "currency": "EUR"}
         event = await platform.open_event(
-            title=long,
+            title=long_name,
             payment={"online": {}, "at_door": True},
             check_in_lists=[{"key": "day", "title": title}],
             categories=[{"key": "std", "title": title, "price": price}],
             **TWENTY_SEATS,
         )
-        body = person(payment="at_door") | {"contact": {"name": long, "email": "ada@example.org"}}
+        body = person(payment="at_door") | {"contact": {"name": long_name, "email": "ada@example.org"}}
         code = (await platform.register(event, body)).json()["registration"]["seats"][0]["ticket"]
         await open_check_in(tab, platform, url, event)
         tab.errors.clear()
@@ -265,9 +270,11 @@ async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
 
 
 async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
-        late = [{"key": "day", "opens_at": "2031-05-01T08:00:00Z"}]
-        event = await platform.open_event(payment={"at_door": True}, check_in_lists=late, **TWENTY_SEATS)
+    async with running_console() as (platform, _, _), served(platform) as url:
+        future_lists = [{"key": "day", "opens_at": "2031-05-01T08:00:00Z"}]
+        event = await platform.open_event(
+            payment={"at_door": True}, check_in_lists=future_lists, **TWENTY_SEATS
+        )
         (ada,) = await register_tickets(platform, event, "Ada")
         await open_check_in(tab, platform, url, event)
         await tab.click("Practise first")
@@ -287,7 +294,7 @@ async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(ta
 
 
 async def test_guests_with_the_same_name_are_shown_with_masked_addresses(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(**TWENTY_SEATS)
         for address in ("mia.schmidt", "mia87"):
             body = person("Mia Schmidt")
@@ -308,7 +315,7 @@ async def test_guests_with_the_same_name_are_shown_with_masked_addresses(tab):
 
 
 async def test_interrupted_response_falls_back_to_offline_check_in(tab):
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(**TWENTY_SEATS)
         (ada,) = await register_tickets(platform, event, "Ada")
         await open_check_in(tab, platform, url, event)
@@ -327,7 +334,7 @@ async def test_interrupted_response_falls_back_to_offline_check_in(tab):
 
 async def test_tap_starts_or_resumes_the_audio_context(tab):
     """iPhones play no sound before a tap, and suspend audio after a phone call."""
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         await open_check_in(tab, platform, url, await platform.open_event())
         await tab.run("""(() => {
           window.AudioContext = class extends AudioContext {
@@ -347,7 +354,7 @@ async def test_tap_starts_or_resumes_the_audio_context(tab):
 async def test_camera_can_be_switched_lit_and_stopped_and_the_choice_is_remembered(tab):
     video = "document.querySelector('video').srcObject"
     label = f"{video}?.getVideoTracks()[0].label"
-    async with running_console() as (platform, _, _b), served(platform) as url:
+    async with running_console() as (platform, _, _), served(platform) as url:
         await open_check_in(tab, platform, url, await platform.open_event())
         tab.errors.clear()
         await tab.run("""(() => {

@@ -1,4 +1,9 @@
-"""Browser tests of the check-in page on a helper's phone: scanning, search, sales and offline use."""
+"""Browser tests of the check-in page on a helper's phone: scanning, search, sales and offline use.
+
+`scan` and `result_of` wait for a result that differs from the previous message, and return its kind and text.
+The kind is "yes", "no", or "look" if the helper must act, for example collect the price of €25. The page sets
+`data-kept` once it is saved for offline use.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +51,7 @@ DECIDE_OFFLINE = """(async () => {
   list.put(PAGE);
   return list.refusal(list.tickets.get(SEAT), LIST, new Date()) || "in";
 })()"""
+"""JavaScript that returns the phone's offline decision on a ticket: "in", or the reason for refusing it."""
 
 
 async def search_and_sell(tab, labels, message):
@@ -129,17 +135,18 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
         await tab.open(f"{url}/door/{event}")  # the page opens without a network, too
         await wait_on_page(tab, "/2/.test(document.querySelector('[data-part=state]').textContent)")
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 2
+        assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 2  # Ada and the sale
         await tab.offline(False)
         online = json.dumps(labels["doors"]["online"])
         await wait_on_page(tab, f"document.querySelector('[data-part=state]').textContent === {online}")
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 4
+        assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 4  # also Eve and Bob
         assert (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"] == []
         await lock_out(tab, platform, url, event, helper_link["id"])
 
 
 async def test_offline_check_in_decisions_match_the_server(tab):
+    """Each ticket is scanned three times on each list, which exceeds the bar's limit of two entries."""
     lists = [
         {"key": "day-1"},
         {"key": "late", "opens_at": "2031-05-01T12:00:00Z"},
@@ -152,16 +159,16 @@ async def test_offline_check_in_decisions_match_the_server(tab):
             *await register_tickets(platform, event, "Ada"),
             *await register_tickets(platform, event, "Eve", category="vip"),
         ]
-        link = (await platform.register(event, person("Bob"))).json()
-        codes.append(link["registration"]["seats"][0]["ticket"])
-        await platform.public.post(f"/v1/registrations/{link['link']}/cancel", json={})
+        order = (await platform.register(event, person("Bob"))).json()
+        codes.append(order["registration"]["seats"][0]["ticket"])
+        await platform.public.post(f"/v1/registrations/{order['link']}/cancel", json={})
         phone, _ = await sign_in_phone(platform, browser_, event)
         server_lists = (await phone.get(f"/door/{event}/settings")).json()["lists"]
         await tab.open(f"{url}/console/sign-in")
-        for number, (seat, code) in enumerate(list(enumerate(codes, 1)) * 3):
+        for number, (ticket_number, code) in enumerate(list(enumerate(codes, 1)) * 3):
             for check_in_list in server_lists:
                 page = (await phone.get(f"/door/{event}/tickets")).text
-                script = DECIDE_OFFLINE.replace("PAGE", page).replace("SEAT", str(seat))
+                script = DECIDE_OFFLINE.replace("PAGE", page).replace("SEAT", str(ticket_number))
                 offline_result = await tab.run(script.replace("LIST", json.dumps(check_in_list)))
                 scan = {
                     "scan_id": f"{number}{check_in_list['key']}",
@@ -172,7 +179,7 @@ async def test_offline_check_in_decisions_match_the_server(tab):
                 response = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
                 assert response.json()["results"][0]["result"] == offline_result, (
                     check_in_list,
-                    seat,
+                    ticket_number,
                     number,
                 )
 
@@ -186,6 +193,7 @@ FIND_NAME_MISMATCHES = """(async () => {
   const apart = spellings.filter((names) => new Set(names.map(same)).size > 1);
   return [apart, found.filter((item) => !finds(item)), missed.filter(finds)];
 })()"""
+"""JavaScript that returns the name examples for which the phone's search gives a wrong result."""
 
 
 async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):

@@ -55,6 +55,7 @@ SCAN_FROM_CAMERA = """(async () => {
   window.camera.stop();
   return [codes, video.srcObject];
 })()"""
+"""JavaScript that scans WANTED codes and 20 more frames, then returns the codes and the video source."""
 GET_CAMERA_ERROR = """(async () => {
   const { startCamera } = await import("/console/assets/camera.js");
   const video = document.body.appendChild(document.createElement("video"));

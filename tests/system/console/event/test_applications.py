@@ -1,4 +1,6 @@
-"""Browser test of approving and declining applications in the console."""
+"""Browser test of approving and declining applications, which are orders that need the organizer's
+approval.
+"""
 
 from __future__ import annotations
 
@@ -9,23 +11,23 @@ from veltrix.texts import texts
 
 async def test_organizer_declines_one_application_with_a_note_and_approves_another(tab):
     labels = texts("en", "console")
-    words = labels["applications"]
-    async with served_console() as (platform, url, link):
+    application_labels = labels["applications"]
+    async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=390, dark=False, language="en")
         event = await platform.open_event(needs_approval=True)
-        grace = (await platform.register(event, person("Grace"))).json()["link"]
-        ada = (await platform.register(event, person("Ada"))).json()["link"]
-        await tab.open(link)
+        grace_link = (await platform.register(event, person("Grace"))).json()["link"]
+        ada_link = (await platform.register(event, person("Ada"))).json()["link"]
+        await tab.open(sign_in_link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/guests")
         await check_page(tab)
-        await tab.open_dialog(f"{words['decline']}: Grace")
-        await tab.fill({f"{words['note']} (optional)": "Next year!"})
+        await tab.open_dialog(f"{application_labels['decline']}: Grace")
+        await tab.fill({f"{application_labels['note']} (optional)": "Next year!"})
         await check_page(tab)
-        await tab.follow(words["decline"])
-        await tab.follow(f"{words['approve']}: Ada")
+        await tab.follow(application_labels["decline"])
+        await tab.follow(f"{application_labels['approve']}: Ada")
         await check_page(tab)
-        await tab.open(f"{url}/r/{grace}")
+        await tab.open(f"{url}/r/{grace_link}")
         assert "Next year!" in await tab.run("document.body.innerText")
-        await tab.open(f"{url}/r/{ada}")
+        await tab.open(f"{url}/r/{ada_link}")
         assert "You’ve applied" not in await tab.run("document.body.innerText")

@@ -12,11 +12,11 @@ async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path
 
     Pages are checked at 320 px in dark mode.
     """
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         event = await platform.open_event(invited_only=True, **PAID)
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=True, language="en")
-            await tab.open(link)
+            await tab.open(sign_in_link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/events/{event}/people")
             await check_page(tab)
@@ -30,11 +30,11 @@ async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path
             await tab.open_dialog("Continue")
             await tab.follow("Send 2 invitations")
             page = (await platform.organizer.get(f"/v1/events/{event}/invitations")).json()
-            grace, ada = (f"{url}/i/{item['url'].rpartition('/')[2]}" for item in page["items"])
-            await tab.open(f"{grace}?answer=no")
+            grace_url, ada_url = (f"{url}/i/{item['url'].rpartition('/')[2]}" for item in page["items"])
+            await tab.open(f"{grace_url}?answer=no")
             await check_page(tab)
             await tab.follow("No, I can’t come")
-            await tab.open(ada)
+            await tab.open(ada_url)
             await tab.follow("Yes, I’ll come")
             await tab.run("document.querySelector('[data-step=\"1\"]').click()")
             await tab.follow("Continue")
@@ -44,6 +44,6 @@ async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path
             await tab.open(f"{url}/console/events/{event}/guests")
             await check_page(tab)
             counts = await tab.run("[...document.querySelectorAll('.invited dd')].map((dd) => dd.innerText)")
-            assert counts == ["1", "1", "0"]
+            assert counts == ["1", "1", "0"]  # accepted, declined, no reply
             await tab.follow("Show all")
             await check_page(tab)

@@ -15,22 +15,22 @@ WAIT_FOR_PREVIEW = """new Promise((done) => {
 
 async def test_preview_shows_the_typed_text_as_the_chosen_recipient_gets_it(tab):
     labels = texts("en", "console")
-    words = labels["messages"]
-    async with served_console() as (platform, url, link):
+    message_labels = labels["messages"]
+    async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=390, dark=False, language="en")
         event = await platform.open_event()
-        grace = (await platform.register(event, person("Grace"))).json()["registration"]["id"]
-        await tab.open(link)
+        grace_id = (await platform.register(event, person("Grace"))).json()["registration"]["id"]
+        await tab.open(sign_in_link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/messages")
         await check_page(tab)
-        await tab.follow(words["new"])
-        await tab.fill({words["as"]: grace})
-        await tab.fill({words["subject"]: "News", words["words"]: "Dear {{ name }}!"})
+        await tab.follow(message_labels["new"])
+        await tab.fill({message_labels["as"]: grace_id})
+        await tab.fill({message_labels["subject"]: "News", message_labels["words"]: "Dear {{ name }}!"})
         await tab.run("document.querySelector('textarea').dispatchEvent(new Event('input', {bubbles: true}))")
         await tab.run(WAIT_FOR_PREVIEW)
         await check_page(tab)
-        await tab.open_dialog(words["send"])
+        await tab.open_dialog(message_labels["send"])
         await check_page(tab)
-        await tab.follow(words["sure"])
+        await tab.follow(message_labels["sure"])
         await check_page(tab)

@@ -21,13 +21,14 @@ DROP_FILE = """{{
 
 
 async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment_assigned(tmp_path):
-    async with served_console() as (platform, url, link):
-        event, treasurer = await platform.open_event(**TERMS), StatementImporter(platform)
+    """The statement has Ada's payment with its reference, a payment without a reference, and a bank fee."""
+    async with served_console() as (platform, url, sign_in_link):
+        event, importer = await platform.open_event(**TERMS), StatementImporter(platform)
         ada, bob = [await order_by_transfer(platform, event, name) for name in ("Ada", "Bob")]
         rows = (f"25.00,Ada,,{ada['payment']['reference']}", "9.00,Aunt,,a gift", "-5.00,,,fee")
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=True, language="en")
-            await tab.open(link)
+            await tab.open(sign_in_link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/finances")
             await tab.run(DROP_FILE.format(json.dumps(statement(*(f"2026-04-20,{row}" for row in rows)))))
@@ -35,7 +36,7 @@ async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment
                 "document.querySelector('dialog h1')?.textContent === '1 payment to record (€25)'"
             )
             await check_page(tab)
-            assert await treasurer.paid(ada) == [0]
+            assert await importer.paid(ada) == [0]
             await tab.open_dialog("Record payments")
             await tab.follow("Answer questions")
             await check_page(tab)
@@ -44,24 +45,27 @@ async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment
             await tab.open_dialog("Search")
             await check_page(tab)
             await tab.follow("Record payment")
-            assert await treasurer.paid(ada, bob) == [2500, 900]
+            assert await importer.paid(ada, bob) == [2500, 900]
             for path in ("finances?month=2026-04", f"events/{event}/payments", "invoices", "payment-account"):
                 await tab.open(f"{url}/console/{path}")
                 await check_page(tab)
 
 
 async def test_account_check_with_failed_and_waiting_steps_fits_a_phone(tmp_path):
-    with closing(StripeDouble()) as double, browser(tmp_path) as tab:
-        double.secret, double.unreadable_resources = "rk_test_1", ("balance",)
-        stripe = Stripe(double.url)
-        async with served_console(payment_providers={"stripe": stripe}) as (platform, url, link):
-            await platform.organizer.put("/v1/payment-account", json=double.account | {"notice_secret": ""})
+    """The key may not read the balance, so one step fails. Another waits for Stripe's dispute test card."""
+    with closing(StripeDouble()) as fake_stripe, browser(tmp_path) as tab:
+        fake_stripe.secret, fake_stripe.unreadable_resources = "rk_test_1", ("balance",)
+        stripe = Stripe(fake_stripe.url)
+        async with served_console(payment_providers={"stripe": stripe}) as (platform, url, sign_in_link):
+            await platform.organizer.put(
+                "/v1/payment-account", json=fake_stripe.account | {"notice_secret": ""}
+            )
             await tab.emulate(width=320, dark=False, language="en")
-            await tab.open(link)
+            await tab.open(sign_in_link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/payment-account")
             await tab.follow("Check this account")
-            double.pay([*double.payments][-1])
+            fake_stripe.pay([*fake_stripe.payments][-1])
             await tab.follow("Continue")
             await tab.until("document.body.textContent.includes('4000 0000 0000 0259')")
             await check_page(tab)

@@ -6,10 +6,11 @@ from tests.support.console.in_browser import check_page, served_console
 
 
 async def test_an_owner_enters_a_limit_and_sees_waiting_invitations(tab):
-    async with served_console() as (platform, url, link):
+    """Six invitations exceed the limit of five mails a day."""
+    async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=320, dark=False, language="en", height=1700)
         event = await platform.open_event()
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow("Sign in")
         await tab.open(f"{url}/console/mail-account?edit=1")
         await check_page(tab)

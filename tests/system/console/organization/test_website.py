@@ -11,13 +11,13 @@ from veltrix.texts import texts
 
 async def test_organization_pages_are_accessible_and_a_new_event_is_autosaved(tmp_path):
     labels = texts("en", "console")
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         event = await platform.open_event()
         await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/x"})
         await platform.organizer.post("/v1/suppressions", json={"email": "bob@example.org"})
         with browser(tmp_path) as tab:
             await tab.emulate(width=1280, dark=False, language="en")
-            await tab.open(link)
+            await tab.open(sign_in_link)
             await tab.follow(labels["sign_in"]["button"])
             paths = ["branding", "website", "templates", "templates/reminder/en", "suppressions", "webhooks"]
             paths += ["legal", "legal/terms", "mail-account", "mail-account?edit=1", "webhooks/new"]
@@ -50,14 +50,14 @@ WAIT_FOR_AUTOSAVE = """new Promise((resolve) => {
 async def test_a_dialog_keeps_a_password_after_an_error(tab):
     """The server never returns the password, so the dialog's script must keep it."""
     labels = texts("en", "console")
-    words = labels["mail"]
-    async with served_console() as (_, url, link):
+    mail_labels = labels["mail"]
+    async with served_console() as (_, url, sign_in_link):
         await tab.emulate(width=390, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/mail-account")
-        await tab.open_dialog(words["own_account"])
+        await tab.open_dialog(mail_labels["own_account"])
         typed = {"sender": "box@example.org", "host": "127.0.0.1", "port": "none", "password": "secret"}
-        await tab.fill({words[name]: text for name, text in typed.items()})
-        await tab.open_dialog(words["save_and_test"])
+        await tab.fill({mail_labels[name]: text for name, text in typed.items()})
+        await tab.open_dialog(mail_labels["save_and_test"])
         assert await tab.run("document.querySelector('dialog [type=password]').value") == "secret"

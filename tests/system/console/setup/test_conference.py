@@ -1,4 +1,7 @@
-"""Limits how many fields and words an organizer faces when setting up a first conference in the console."""
+"""Browser test that sets up a first conference in the console and counts the visible fields and words.
+
+The totals must stay within a budget, so that the setup does not become longer unnoticed.
+"""
 
 import json
 
@@ -19,6 +22,7 @@ SET_FIELDS = """for (const [name, value] of Object.entries(VALUES)) {
   field[value === true ? "checked" : "value"] = value;
   field.dispatchEvent(new Event("input", { bubbles: true }));
 }"""
+"""JavaScript that fills in VALUES, whose keys are the endings of field names."""
 EVENT = {"title": "Harbour Conference", "begins": "2031-03-18T09:00", "ends": "2031-03-19T17:00"}
 EVENT |= {"venue": "Dock 5, Hamburg", "seats": "250", "price": "249", "pay": "online transfer"}
 SELLER = {"address": "Kai 1, 20457 Hamburg", "imprint": "Harbour Events, Kai 1, Hamburg"}
@@ -50,29 +54,29 @@ class Walkthrough:
 
 async def test_a_conference_takes_few_fields_and_words(tab):
     """The limits are half of what release 0.7 needed."""
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         await platform.organizer.put("/v1/branding", json={"name": "Harbour Events"})
         await tab.emulate(width=1280, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow("Sign in")
-        walk = Walkthrough(tab)
-        await walk.fill_and_count("Events")
+        walkthrough = Walkthrough(tab)
+        await walkthrough.fill_and_count("Events")
         await tab.follow("New event")
         await tab.run("document.querySelector('[value=conference]').click()")
-        await walk.fill_and_count("New event", EVENT | {"iban": "DE89 3704 0044 0532 0130 00"})
+        await walkthrough.fill_and_count("New event", EVENT | {"iban": "DE89 3704 0044 0532 0130 00"})
         await tab.follow("Create draft")
         path = await tab.run("location.pathname")
-        await walk.fill_and_count("Checklist")
-        await walk.complete_dialog("Connect: Online payment", {}, "Start test mode")
-        await walk.complete_dialog("Change: VAT", {"percent": "19"})
-        await walk.complete_dialog("Change: Refunds", {"terms": "full-336"})
-        await walk.complete_dialog("Add: Who sells", SELLER)
-        await walk.complete_dialog("Set up: Invoices", {"vat_id": "DE123456788"})
+        await walkthrough.fill_and_count("Checklist")
+        await walkthrough.complete_dialog("Connect: Online payment", {}, "Start test mode")
+        await walkthrough.complete_dialog("Change: VAT", {"percent": "19"})
+        await walkthrough.complete_dialog("Change: Refunds", {"terms": "full-336"})  # 336 hours are 14 days
+        await walkthrough.complete_dialog("Add: Who sells", SELLER)
+        await walkthrough.complete_dialog("Set up: Invoices", {"vat_id": "DE123456788"})
         await tab.follow("Change: Questions")
-        await walk.fill_and_count("Questions")
-        await walk.complete_dialog("Add question", {".label": "T-shirt size", ".each": True})
+        await walkthrough.fill_and_count("Questions")
+        await walkthrough.complete_dialog("Add question", {".label": "T-shirt size", ".each": True})
         await tab.follow("Tickets")
-        await walk.fill_and_count("Tickets")
+        await walkthrough.fill_and_count("Tickets")
         for name, query, values in (
             ("Student", "edit=t-reduced", {".title": "Student", ".price": "89"}),
             ("Rust", "add=x", {".title": "Workshop Rust", ".price": "69", ".seats": "20"}),
@@ -80,19 +84,19 @@ async def test_a_conference_takes_few_fields_and_words(tab):
             ("Code", "add=c", {".code": "SPEAKER", ".kind": "free", ".only": "regular"}),
         ):
             await tab.open(f"{url}{path}/tickets?{query}")
-            await walk.fill_and_count(name, values, beside="Tickets")
+            await walkthrough.fill_and_count(name, values, beside="Tickets")
             await tab.follow("Save")
         await tab.follow("Overview")
         await tab.follow("Open sale")
-        await walk.fill_and_count("On sale")
+        await walkthrough.fill_and_count("On sale")
         await tab.follow("Tickets")
-        shared = await tab.run("document.querySelector('[data-copy*=SPEAKER]').dataset.copy")
-        readable = "/e/acme/harbour-conference?code=SPEAKER"
-        assert shared.endswith(readable)
-        await tab.open(url + readable)
+        share_url = await tab.run("document.querySelector('[data-copy*=SPEAKER]').dataset.copy")
+        readable_path = "/e/acme/harbour-conference?code=SPEAKER"
+        assert share_url.endswith(readable_path)
+        await tab.open(url + readable_path)
         assert "Free" in await tab.run("document.body.innerText")
-        fields, words = map(sum, zip(*walk.counts.values(), strict=True))
-        assert (fields <= FIELDS_MAX, words <= WORDS_MAX) == (True, True), walk.counts
+        fields, words = map(sum, zip(*walkthrough.counts.values(), strict=True))
+        assert (fields <= FIELDS_MAX, words <= WORDS_MAX) == (True, True), walkthrough.counts
 
         event = (await platform.organizer.get(path.replace("/console", "/v1"))).json()
         assert (event["status"], event["refund_steps"]) == ("open", [{"hours": 336, "percent": 100}])

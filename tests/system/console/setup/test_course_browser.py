@@ -1,4 +1,6 @@
-"""An online course in a real browser on a phone: from the form for a new event to its attendance table."""
+"""Browser test of an online course (an event with several days) at phone width, from creation to
+attendance.
+"""
 
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.platform import person
@@ -6,9 +8,9 @@ from tests.support.platform import person
 
 async def test_a_course_is_planned_sold_and_changed(tab):
     """Each page must fit the screen and be accessible."""
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=320, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow("Sign in")
         await tab.open(f"{url}/console/events/new")
         await tab.follow("Course or camp")

@@ -1,4 +1,8 @@
-"""Browser tests of the pages of a series (a repeating event) and of the dialog that creates one."""
+"""Browser tests of the pages of a series (a repeating event) and of the dialog that creates one.
+
+A course is a series whose dates are sold only together. A pass (`card` in the API) is a ticket for several
+visits, and is sold through an event of its own.
+"""
 
 from __future__ import annotations
 
@@ -24,15 +28,15 @@ async def open_and_check(browser, url, name):
 @pytest.mark.alike
 @pytest.mark.parametrize("language", ["de", "en", "fr"])
 async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, language):
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=360, dark=False, language=language)
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(texts(language, "console")["sign_in"]["button"])
         event = await platform.open_event(**TIMES, **(TERMS | {"categories": EVENT["categories"]}))
         series = await create_weekly_series(platform, event=event, only_together=True, changeable_until=24)
         offer = {"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}}
-        sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
-        card = await buy_pass(platform, sale)
+        pass_event = (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
+        pass_link = await buy_pass(platform, pass_event)
         form = {"ticket": "std", "key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{date['event']}": "1" for date in await dates(platform, series)}
         booked = await platform.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
@@ -40,36 +44,37 @@ async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, languag
         booking_path = booked.headers["location"].partition("?")[0]
         booking, pass_holder = (
             await registration(platform, booking_path.removeprefix("/r/")),
-            await registration(platform, card),
+            await registration(platform, pass_link),
         )
         draft = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
-        drafts = await create_weekly_series(platform, event=draft.json()["id"])
-        first = (await dates(platform, drafts))[0]["event"]
+        draft_series = await create_weekly_series(platform, event=draft.json()["id"])
+        first_draft = (await dates(platform, draft_series))[0]["event"]
         for name, path in {
             "series": f"/console/series/{series}",
             "people": f"/console/series/{series}/attendees",
             "money": f"/console/series/{series}/money",
             "rule": f"/console/series/{series}/calendar",
             "passes": f"/console/series/{series}/options/passes",
-            "cards": f"/console/events/{sale}",
-            "owner": f"/console/events/{sale}/people/{pass_holder['id']}",
+            "cards": f"/console/events/{pass_event}",
+            "owner": f"/console/events/{pass_event}/people/{pass_holder['id']}",
             "person": f"/console/events/{event}/people/{booking['id']}",
-            "drafts": f"/console/series/{drafts}",
-            "open": f"/console/series/{drafts}/later?what=open&event={first}",
+            "drafts": f"/console/series/{draft_series}",
+            "open": f"/console/series/{draft_series}/later?what=open&event={first_draft}",
             "page": f"/e/acme/{series}",
-            "sale": f"/e/{sale}",
+            "sale": f"/e/{pass_event}",
             "dates": f"/e/acme/{series}/dates",
             "own": f"{booking_path}?all=1",
-            "card": f"/r/{card}?all=1",
+            "card": f"/r/{pass_link}?all=1",
         }.items():
             await open_and_check(tab, url + path, f"{name}-{language}")
         await tab.open("about:blank")
 
 
 async def test_date_preview_updates_while_the_repeat_rule_is_edited(tab):
-    async with served_console() as (platform, url, link):
+    """The scripts refer to elements by their ids. `offsetParent` is null while an element is hidden."""
+    async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=1280, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{await platform.open_event(**TIMES)}")
         await tab.click("More")

@@ -1,4 +1,6 @@
-"""A seating plan in a real browser: from the empty page to an imported plan."""
+"""Browser tests of the console's seating plan editor: adding rows, pricing and blocking seats, and CSV
+import.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +25,11 @@ async def send_pointer_event(tab, kind, row, seat):
 
 @pytest.mark.parametrize("width", [320, 1200])
 async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(tab, width):
-    async with served_console() as (platform, url, link):
+    """Ten rows with the default of 16 seats give 160 seats. Blocking four leaves 156."""
+    async with served_console() as (platform, url, sign_in_link):
         base = f"{url}/console/events/{await platform.open_event()}"
         await tab.emulate(width=width, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{base}/seating")
         await tab.open_dialog("Add rows or tables")
@@ -67,10 +70,10 @@ async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(ta
 
 
 async def test_ambiguous_csv_asks_for_columns_and_previews_the_ignored_cells(tab):
-    async with served_console() as (platform, url, link):
+    async with served_console() as (platform, url, sign_in_link):
         event = await platform.open_event()
         await tab.emulate(width=320, dark=False, language="en")
-        await tab.open(link)
+        await tab.open(sign_in_link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/seating")
         await tab.open_dialog("Import or copy")

@@ -1,4 +1,7 @@
-"""Time slots in a real browser: the console's dialog, the checkout, a swap and the door."""
+"""Browser tests of time slots (bookable times within an event): setup, checkout, swapping and check-in.
+
+A key such as `maths/4` names a programme item and the number of one of its slots.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from veltrix.texts import texts
 
 
 def option(slot):
+    """Return a JavaScript expression for the input that has this value."""
     return f"document.querySelector('[value=\"{slot}\"]')"
 
 
@@ -86,6 +90,6 @@ async def test_offline_check_in_validates_time_slots(tab):
                 "list.dispatchEvent(new Event('change')) }"
             )
         await tab.offline(False)
-        assert [kind for kind, _ in results] == ["look", "no", "look"]
+        assert [kind for kind, _ in results] == ["look", "no", "look"]  # "look" is a warning
         assert all(text in results[0][1] for text in ("Too early", "Entry 19:30"))
         assert "Tour 20:00" in results[2][1]

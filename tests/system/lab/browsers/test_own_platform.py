@@ -7,6 +7,7 @@ import sys
 
 
 def test_load_command_starts_a_platform_pays_online_and_reports_cpu_and_memory(tmp_path):
+    """Twelve simulated buyers compete for eight seats, so eight of them pay and get a ticket."""
     options = ["--payment=online", "-n", "12", "--capacity=8", "--waitlist=0", "--pools=1", "--singles-only"]
     result = subprocess.run(
         [sys.executable, "-m", "veltrix", "load", "--browsers", *options, "--timeout=120", "--json"],
@@ -17,7 +18,7 @@ def test_load_command_starts_a_platform_pays_online_and_reports_cpu_and_memory(t
     )
     assert result.returncode == 0, result.stdout + result.stderr
     report = json.loads(result.stdout)
-    assert report["checks"]["untold"]["breaches"] == 0
+    assert report["checks"]["untold"]["breaches"] == 0  # no mail is missing or surplus
     assert report["browsers"]["results"]["ticket"]["count"] == 8
     assert report["browsers"]["requests"]["payment"]["requests"] >= 3 * 8
     if sys.platform == "linux":

@@ -1,5 +1,7 @@
-"""The load generator's browsers make the same requests as Chromium. If the pages change, change
-lab/browsers/visit.py with them: the benchmarks rest on it."""
+"""Tests that the load generator's simulated browsers send the same requests as Chromium.
+
+The benchmarks depend on this. When the pages change, update lab/browsers/visit.py to match.
+"""
 
 import re
 from contextlib import suppress

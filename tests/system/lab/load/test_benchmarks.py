@@ -104,7 +104,7 @@ def test_a_quick_run_measures_the_simulator():
 @pytest.mark.slow
 @pytest.mark.timeout(400)
 def test_a_slow_disk_delays_the_ticket_mail():
-    """A payment, its command and its mail wait for several commits in a row, however fast the machine is."""
+    """At least four consecutive commits of 200 ms lie between a payment and its mail, on any machine."""
     command = [sys.executable, "-m", "benchmarks", "paid", "--quick", "--latency=0", "--fsync-ms=200"]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr

@@ -96,8 +96,8 @@ def test_a_platform_that_does_not_start_is_shown_with_its_log(tmp_path, monkeypa
 
 
 @pytest.mark.alike
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupted_demo_stops_what_it_started(tmp_path, number):
+@pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGTERM])
+def test_an_interrupted_demo_stops_what_it_started(tmp_path, signal_number):
     with subprocess.Popen(
         [sys.executable, "-c", MAIN_WITH_LONG_TIMEOUTS, "demo", "--people", "3000"],
         env={**os.environ, "XDG_STATE_HOME": str(tmp_path)},
@@ -110,12 +110,12 @@ def test_an_interrupted_demo_stops_what_it_started(tmp_path, number):
         for line in process.stdout:
             if line.startswith("Opening"):
                 break
-        started = psutil.Process(process.pid).children()
-        assert started
-        process.send_signal(number)
+        children = psutil.Process(process.pid).children()
+        assert children
+        process.send_signal(signal_number)
         process.communicate()
     assert process.returncode == 130
-    assert not [child for child in started if child.is_running()]
+    assert not [child for child in children if child.is_running()]
 
 
 def test_demo_platform_ignores_the_users_configuration(tmp_path, monkeypatch):
@@ -133,8 +133,8 @@ def test_demo_platform_ignores_the_users_configuration(tmp_path, monkeypatch):
         assert running.stop() == 0
 
 
-def test_a_platform_that_is_started_again_has_its_new_address(tmp_path):
-    """The log of the earlier run in the same directory names another port, which nobody serves any more."""
+def test_restarted_platform_reports_its_new_address(tmp_path):
+    """The log still has the earlier run's address. The fake server logs its process id as its URL."""
     entry = "{'message': 'serving', 'local_url': str(os.getpid())}"
     script = f"import json, os, signal; print(json.dumps({entry}), flush=True); signal.pause()"
     for _ in range(2):

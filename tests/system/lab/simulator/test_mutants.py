@@ -12,7 +12,9 @@ from tests.support.simulator.mutants.catalogue import MUTANTS
 from tests.support.simulator.mutants.matrix import look_for
 
 QUICK_MUTANTS = [mutant for mutant in MUTANTS.values() if not mutant.equivalent and not mutant.rare]
+"""The mutants that change behaviour (not `equivalent`) and need no long search (not `rare`)."""
 SAMPLE = list({mutant.breaks: mutant for mutant in reversed(QUICK_MUTANTS)}.values())[::4]
+"""The first quick mutant of every fourth invariant. `breaks` is the invariant that a mutant violates."""
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

@@ -41,6 +41,7 @@ CASES: dict[str, tuple[list[Group], list[Case]]] = {
     "money": ([MONEY], money.CASES),
     "engines": ([ENGINES], engines.CASES),
 }
+"""The rule groups of each topic, and their test cases: input series with the alerts that must fire."""
 ALL_CASES = [case for _, cases in CASES.values() for case in cases]
 ALERT_NAMES = sorted({alert.name for alert in alerts()})
 
@@ -109,14 +110,15 @@ def test_no_alert_fires_on_a_healthy_platform(promtool: Path, tmp_path: Path):
 
 
 def test_every_alert_has_a_case_in_which_it_fires():
+    """Of the alerts with several time windows, only one is required to have a case for every window."""
     fired = {
         (case.alert, fires.labels["severity"], fires.labels.get("window", ""))
         for case in ALL_CASES
         for fires in case.fires
     }
     shipped = {(alert.name, alert.severity.value, alert.labels.get("window", "")) for alert in alerts()}
-    windows = {name for name in shipped if name[2] and name[0] != "VeltrixAcceptedBudgetBurns"}
-    assert shipped - windows - fired == set()
+    exempt_windows = {name for name in shipped if name[2] and name[0] != "VeltrixAcceptedBudgetBurns"}
+    assert shipped - exempt_windows - fired == set()
     assert {name for name, *_ in shipped} == {name for name, *_ in fired}
 
 

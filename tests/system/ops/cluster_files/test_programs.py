@@ -1,5 +1,6 @@
-"""HAProxy, pgBackRest and Bash accept the files generated for a cluster's hosts. test_three_hosts.py runs
-them.
+"""Tests that HAProxy, pgBackRest and Bash accept the files that are generated for a cluster's hosts.
+
+The files are only validated here. test_three_hosts.py runs a cluster with them.
 """
 
 import subprocess

@@ -1,6 +1,7 @@
-"""Backups, restores, first starts and upgrades that are killed just before their nth file system change.
+"""Kills backups, restores, first starts and upgrades just before their nth file system change (`die_at=n`).
 
-The next command must recover the data, or refuse and suggest a command that does.
+An uninterrupted run first counts the changes. After each kill, the next command must recover the data, or
+refuse and suggest a command that does. The data directories are recordings of earlier releases.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""`veltrix move` from a data directory into a cluster is killed at many points, and resumes when run
-again.
+"""Tests that `veltrix move`, which copies a single server's data into a cluster, resumes after being killed.
+
+`die_at=n` kills the command just before its nth change.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from veltrix.app.data_directory import DataDirectory
 
 
 async def _usable(cluster: Cluster) -> bool:
+    """Return whether the cluster has partitions and none is marked as still being moved."""
     rows = await cluster.sql("SELECT topic_id LIKE 'moving:%' FROM ledger.partitions")
     return bool(rows) and not any(moving for (moving,) in rows)
 

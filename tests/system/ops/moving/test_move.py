@@ -1,4 +1,8 @@
-"""`veltrix move` copies an embedded deployment into a cluster, keeping links, API keys and tickets valid."""
+"""Tests `veltrix move`, which copies a single server's SQLite data into real Kafka, PostgreSQL and etcd.
+
+Links, API keys and tickets must stay valid. `cluster.veltrix` runs a command, and `cluster.run` starts a
+service and returns its URL.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +76,7 @@ async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
     url = await cluster.run("registration")
     async with _client(url) as http:
         for number, before in orders.items():
-            if number != 2:
+            if number != 2:  # person 2 was erased
                 replayed = await _register(http, event, number)
                 assert replayed["link"] == before["link"]
                 assert replayed["registration"]["id"] == before["registration"]["id"]
@@ -134,8 +138,9 @@ async def test_uploaded_files_move(platform: ServerProcess, cluster: Cluster) ->
 
 
 async def test_the_cluster_rebuilds_the_journal(platform: ServerProcess, cluster: Cluster) -> None:
-    """The rebuilt journal has the same rows and passes the audit, and the rules version is not left
-    pinned.
+    """The accounting journal gets the same two rows (sale and payment) and passes the audit.
+
+    The move must also not leave the cluster pinned to a version of the decision rules.
     """
     key = await platform.key()
     event = await platform.open_event(key)

@@ -1,5 +1,9 @@
-"""A cluster whose PostgreSQL, Kafka or etcd was lost or restored to an older state refuses to work, and
-the suggested remedy repairs it.
+"""Tests the recovery of a real cluster whose PostgreSQL, Kafka or etcd was lost or reset to an older state.
+
+Kafka holds the log of commands, in two partitions. PostgreSQL holds the ledger (decisions and the resulting
+change records, called facts) and the vault (keys for personal data). etcd grants partitions to processes with
+a term, an (epoch, revision) pair that must never decrease. If these stores disagree, the cluster must refuse
+to work and suggest a command that repairs it.
 """
 
 from __future__ import annotations
@@ -200,14 +204,15 @@ async def _until_listed(client: httpx.AsyncClient, path: str, text: str, *, list
 
 
 async def _rows(cluster: Cluster, vault: bool = False) -> list[tuple[object, ...]]:
+    """Return the ledger's facts, or the vault's key ids if `vault` is true."""
     query = "SELECT id FROM vault.keys ORDER BY id" if vault else "SELECT * FROM ledger.facts ORDER BY 1, 2"
     return await cluster.sql(query, vault=vault)
 
 
-async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> None:
-    """Intake and processing stop when published facts are missing from the ledger.
+async def test_restore_replays_the_decisions_that_an_older_ledger_lacks(cluster: Cluster) -> None:
+    """Intake and processing stop because the facts of Berta's and Carla's orders are missing from the ledger.
 
-    `veltrix restore` reproduces those facts exactly, and holds their notices.
+    `veltrix restore` reproduces both facts exactly, and holds back their mails, which may have been sent.
     """
     name = cluster.config.postgres.database
     async with connect_engines(cluster) as clients:
@@ -239,11 +244,11 @@ async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> 
         postgres = await open_postgres(cluster.config, "test", "veltrix_notification", clients.stack)
         notices = PostgresNotices(postgres)
         last = len(facts)
-        owed = [
+        pending_notices = [
             Notice(f"ntc_{seq}", "o", event, 0, seq, "k", "r", f"p{seq}", "email", "key", 1, "")
             for seq in (last, last + 1)
         ]
-        await notices.record(0, 0, last + 1, Planned(owed))
+        await notices.record(0, 0, last + 1, Planned(pending_notices))
         assert [claim.notice.seq for claim in await notices.claim(10**15, 9, 1_000)] == [last + 1]
         assert await clients.decide() == {}
     assert await held_notices(cluster.config, None) == 1
@@ -255,27 +260,30 @@ async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_aga
     vault = cluster.config.postgres.vault_database
     async with connect_engines(cluster) as clients:
         event = await clients.event("v")
-        anna, berta = await clients.register(event, "anna"), await clients.register(event, "berta")
+        anna_key_id, berta_key_id = (
+            await clients.register(event, "anna"),
+            await clients.register(event, "berta"),
+        )
         assert await clients.decide() == {}
     await _copy_database(cluster, vault, f"{vault}_backup")
     async with connect_engines(cluster) as clients:
         await clients.append_command(ErasePerson("anna"), event)
         assert await clients.decide() == {}
         keys = await clients.vault("veltrix_registration")
-        assert list(await keys.keys([anna, berta])) == [berta]
+        assert list(await keys.keys([anna_key_id, berta_key_id])) == [berta_key_id]
         await require_erased_keys_destroyed(await clients.ledger("veltrix_registration"), keys, 2)
     await _copy_database(cluster, f"{vault}_backup", vault)
     await prepare(cluster.config, {})
     async with connect_engines(cluster) as clients:
         keys = await clients.vault("veltrix_registration")
-        assert len(await keys.keys([anna, berta])) == 2
+        assert len(await keys.keys([anna_key_id, berta_key_id])) == 2
         with pytest.raises(Mismatch, match="veltrix restore"):
             await require_erased_keys_destroyed(await clients.ledger("veltrix_registration"), keys, 2)
     report = await restore(cluster.config, _ignore_progress)
     assert (report.passed, report.erasures) == (True, 1)
     async with connect_engines(cluster) as clients:
         keys = await clients.vault("veltrix_registration")
-        assert list(await keys.keys([anna, berta])) == [berta]
+        assert list(await keys.keys([anna_key_id, berta_key_id])) == [berta_key_id]
         await require_erased_keys_destroyed(await clients.ledger("veltrix_notification"), keys, 2)
     await _execute_as_superuser(cluster, f"DROP DATABASE {vault}_backup")
 
@@ -342,7 +350,7 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
                     assert await restored_clients.etcd.run(raise_epoch, restored_clients.etcd, 2) == 2
                     assert await restored_clients.decide() == {}
     (row,) = await cluster.sql("SELECT epoch, next_offset FROM ledger.partitions WHERE partition = 0")
-    assert row == (2, 3)
+    assert row == (2, 3)  # the raised epoch, and three decided commands
 
 
 @pytest.mark.timeout(600)

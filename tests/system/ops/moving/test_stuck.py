@@ -1,4 +1,8 @@
-"""A partition of a real cluster that is stuck at a record: the doctor names it, and an operator skips it."""
+"""Tests that `veltrix doctor` finds a log record that blocks its partition, and that an operator can skip it.
+
+A trigger ends the database session whenever the first record is decided, unless the record is quarantined
+(set aside). In the doctor's JSON, `looks` are the checks and `said` is a check's message.
+"""
 
 from __future__ import annotations
 

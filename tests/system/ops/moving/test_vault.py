@@ -1,4 +1,7 @@
-"""Operators find invoices whose key is lost, and recover it from a backup."""
+"""Tests `veltrix vault check` and `recover`, which find lost invoice keys and copy them from a backup.
+
+The vault stores a key for each encrypted payload (`box`). Keys of personal data are never recovered.
+"""
 
 import json
 from uuid import UUID

@@ -1,4 +1,4 @@
-"""The complete production readiness check, on a single machine and on real cluster engines."""
+"""Tests the whole production readiness check, on a single server and on real Kafka, PostgreSQL and etcd."""
 
 from __future__ import annotations
 

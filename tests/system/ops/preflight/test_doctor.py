@@ -1,4 +1,8 @@
-"""How `veltrix doctor` turns production readiness findings into warnings and failures."""
+"""Tests how `veltrix doctor` turns production readiness findings into warnings and failures.
+
+`danger`, `unknown` and `advice` create a finding of that severity from a code, a subject, the observed value,
+a reason and a remedy.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Production readiness findings about a real etcd."""
+"""Tests the production readiness check against a real etcd.
+
+`inspect_etcd` reads the server's state, and `judge_etcd` turns it into findings, which are problems with a
+code. Patroni, which manages PostgreSQL failover, keeps its settings in etcd, so they are checked here too.
+"""
 
 from __future__ import annotations
 

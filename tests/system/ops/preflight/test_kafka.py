@@ -1,4 +1,8 @@
-"""Production readiness findings about a real Kafka broker and its topics."""
+"""Tests the production readiness check against a real Kafka broker.
+
+The check returns findings, which are problems with a code. Veltrix needs three topics: commands, facts and
+replies. Tests that share a broker use different topic prefixes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Production readiness findings about a real PostgreSQL server, and about simulated replica settings."""
+"""Tests the production readiness check against a real PostgreSQL server, and with simulated replica settings.
+
+The check returns findings, which are problems with a code. Veltrix has two databases: the ledger (events and
+orders) and the vault (encryption keys).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Following the error message's advice recovers a server whose log.db or vault.db is corrupted."""
+"""Tests that the command in the error message recovers a server whose log.db or vault.db is corrupted.
+
+These files hold the accepted commands and the encryption keys. Each test adds a spare page to the database
+and corrupts that page. The replica is the continuous off-site copy of the databases.
+"""
 
 import re
 import shlex
@@ -18,6 +22,7 @@ NAMES = ["log.db", pytest.param("vault.db", marks=pytest.mark.slow)]
 
 
 async def sell_and_stop(machine, name):
+    """Add a spare page to the database, sell a ticket and stop. Return the API key and the event id."""
     add_spare_page(machine.directory / name)
     key = await machine.key()
     event = await machine.open_event(key)

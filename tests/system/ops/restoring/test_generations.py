@@ -1,6 +1,8 @@
-"""Only one server may write to a replica, the continuous off-site copy of its databases.
+"""Tests that only one server may write to a replica, the continuous off-site copy of its databases.
 
-A restored server takes over by starting a new generation. Trial copies and superseded servers must not write.
+A restored server takes over by starting a new generation of the replica. The old server is then superseded,
+and exits with code 2. A trial copy (`restore --trial`) rehearses a restore, and must neither write to the
+replica nor contact any outside service.
 """
 
 import asyncio
@@ -22,6 +24,7 @@ from tests.support.replica.storage import PATH, path_with_old_litestream, replic
 from tests.support.serving import served_app
 
 PROMISED_LOSS_S = 2
+"""How many seconds of orders may be lost together with a machine."""
 
 
 async def later_orders(machine):
@@ -93,10 +96,12 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         connections.clear()
         replica_before = sorted((tmp_path / "replica").rglob("*"))
         trial = original.empty_clone("trial")
-        outside = dict.fromkeys(("PAYMENTS_STRIPE_URL", "ALERTS_CHAT_URL", "ALERTS_HEARTBEAT_URL"), url)
-        outside |= {"SMTP_HOST": "127.0.0.1", "SMTP_PORT": str(port), "SMTP_SECURITY": "none"}
-        outside |= {"NOTIFICATION_CHANNEL": "smtp", "NOTIFICATION_SENDER": "tickets@example.org"}
-        trial.settings |= {f"VELTRIX_{name}": value for name, value in outside.items()}
+        external_settings = dict.fromkeys(
+            ("PAYMENTS_STRIPE_URL", "ALERTS_CHAT_URL", "ALERTS_HEARTBEAT_URL"), url
+        )
+        external_settings |= {"SMTP_HOST": "127.0.0.1", "SMTP_PORT": str(port), "SMTP_SECURITY": "none"}
+        external_settings |= {"NOTIFICATION_CHANNEL": "smtp", "NOTIFICATION_SENDER": "tickets@example.org"}
+        trial.settings |= {f"VELTRIX_{name}": value for name, value in external_settings.items()}
 
         assert (await trial.restore("--trial"))["verdict"] == "PASS"
         await trial.start()
@@ -118,7 +123,7 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
 
 
 async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path):
-    """Litestream 0.5.10 has written it, and its databases are in the root as with release 0.9.0."""
+    """The replica imitates release 0.9.0: Litestream 0.5.10 wrote it, and its databases are in the root."""
     replica = tmp_path / "replica"
     async with running_machine(
         tmp_path, replica_settings(replica) | {"PATH": path_with_old_litestream()}
@@ -143,9 +148,10 @@ async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path
 
 
 class FaultScenario:
-    """Fault steps during continuous sales.
+    """A sale during which the server is killed, lost and restored.
 
-    `orders` has the time of each order that the live server must have.
+    `orders` has the time of each order that the live server must have. `former` has each replaced machine
+    with the orders that were lost with it.
     """
 
     def __init__(self, machine, key, event, seed):
@@ -209,7 +215,7 @@ class FaultScenario:
 async def test_random_kills_restores_trials_and_comebacks_lose_two_seconds_at_most(
     tmp_path, storage, seed, record_property
 ):
-    """Every other order stays readable, and a returning machine lists exactly what its successor lacks."""
+    """All earlier orders stay readable, and a returning machine lists the orders that its successor lacks."""
     async with AsyncExitStack() as stack:
         settings = replica_settings(tmp_path / "replica")
         if storage == "s3":
@@ -218,14 +224,19 @@ async def test_random_kills_restores_trials_and_comebacks_lose_two_seconds_at_mo
         key = await machine.key()
         event = await machine.open_event(key, pools=[{"key": "main", "capacity": 100_000}])
         await machine.wait_until_replicated()
-        story = FaultScenario(machine, key, event, seed)
-        steps = [story.kill, story.lose_machine, story.run_trial_copy, story.restart_former_machine] * 2
-        story.random.shuffle(steps)
+        scenario = FaultScenario(machine, key, event, seed)
+        steps = [
+            scenario.kill,
+            scenario.lose_machine,
+            scenario.run_trial_copy,
+            scenario.restart_former_machine,
+        ] * 2
+        scenario.random.shuffle(steps)
         try:
-            for step in (story.lose_machine, *steps, story.lose_machine):
+            for step in (scenario.lose_machine, *steps, scenario.lose_machine):
                 await step()
         finally:
-            await story.live.stop()
-    record_property("lost", f"at most {max(story.losses_s):.1f} s; {len(story.orders)} orders remain")
-    assert story.orders
-    assert max(story.losses_s) <= PROMISED_LOSS_S
+            await scenario.live.stop()
+    record_property("lost", f"at most {max(scenario.losses_s):.1f} s; {len(scenario.orders)} orders remain")
+    assert scenario.orders
+    assert max(scenario.losses_s) <= PROMISED_LOSS_S

@@ -1,4 +1,8 @@
-"""A restore recovers the files that were uploaded with orders, and lists the orders that need attention."""
+"""Tests that a restore recovers files uploaded with orders, and reports the orders that need attention.
+
+A real server is restored from a backup or from its replica (the continuous off-site copy). A server is
+superseded once a restored server has taken over its replica.
+"""
 
 import json
 import shutil
@@ -27,6 +31,7 @@ async def file_of(machine, order):
 
 
 def named_orders(report):
+    """Return the kind and the order id of each unresolved item in a restore report."""
     return [(item["kind"], item["details"].get("registration")) for item in report["open_items"]]
 
 
@@ -58,19 +63,29 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
             PDF,
         )
 
-        later = await order_with_file(machine, event, 3)
+        later_order = await order_with_file(machine, event, 3)
         await machine.crash_and_wipe()
         await machine.run("restore", "--from", str(max(tmp_path.glob("backups/*"))))
         await machine.start()
         assert await file_of(machine, damaged_order) == PDF
         async with machine.public() as http:
-            lost, cut = [(await http.get(f"/r/{link}")).text for link in (later["link"], later["link"][:-5])]
-        assert ["technical failure" in lost, "cut off" in lost, "cut off" in cut] == [True, False, True]
+            lost_order_page, truncated_link_page = [
+                (await http.get(f"/r/{link}")).text
+                for link in (later_order["link"], later_order["link"][:-5])
+            ]
+        assert [
+            "technical failure" in lost_order_page,
+            "cut off" in lost_order_page,
+            "cut off" in truncated_link_page,
+        ] == [True, False, True]
 
 
 @pytest.mark.parametrize("is_repeated", [False, pytest.param(True, marks=pytest.mark.slow)])
 async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, is_repeated):
-    """The backup has the order, but neither its payment nor the invoice that the buyer has."""
+    """The backup has the order, but neither its payment nor the invoice that the buyer received.
+
+    With `is_repeated`, a first restore cannot reach Stripe, and a second one recovers the payment.
+    """
     async with replicated_sale(tmp_path, {}) as sale:
         machine = sale.machine
         async with machine.organizer(sale.key) as organizer, machine.public() as http:

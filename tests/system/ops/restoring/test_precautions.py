@@ -1,5 +1,8 @@
-"""After an older backup is restored, invoice numbers, ticket codes and payment references are not reused,
-and no bank refund is paid twice.
+"""Tests that restoring an older backup reuses no invoice number, ticket code or payment reference, and pays
+no bank refund twice.
+
+Numbers issued after the backup are unknown, so each restore starts a new range: GALA-0002 becomes
+GALA-<range>-0002. The restore's verdict is OPEN while it has open items for the organizer to resolve.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from veltrix.ops.stores import links_signer
 from veltrix.ports.errors import Mismatch
 
 PINNED_RULES = "[processing]\nrules_version = 10\n"
+"""Settings that keep the decision rules at version 10, in which credit notes get no new number range."""
 LARGE_EVENT = TERMS | {"slug": "gala", "pools": [{"key": "main", "capacity": 50}]}
 RANGE_PREFIX = r"GALA-[0-9A-Z]{6}-"
 DAY_S = 86_400
@@ -92,19 +96,22 @@ async def test_no_invoice_number_is_given_twice(site):
     issued = []
 
     async def issue_invoices():
+        """Issue four numbers: for a sale, a credit note, a waitlist promotion and a new event."""
         async with site.running():
             issued.append(await site.sell(event, "Bo"))
             await RefundFileClient(site, event).cancel(ada)
             issued.extend((await site.invoice_numbers(ada))[1:])
-            await RefundFileClient(site, full).cancel(seated)
-            issued.extend(await site.invoice_numbers(waiting))
+            await RefundFileClient(site, sold_out_event).cancel(confirmed)
+            issued.extend(await site.invoice_numbers(waitlisted))
             issued.append(await site.sell(await site.open_event(**LARGE_EVENT | {"slug": "ball"}), "Cy"))
 
     async with site.running():
         event = await site.open_event(**LARGE_EVENT)
-        full = await site.open_event(**TERMS | {"slug": "full", "pools": [{"key": "main", "capacity": 1}]})
-        ada, seated = await site.buy(event, "Ada"), await order_by_transfer(site, full, "Di")
-        waiting = await site.buy(full, "Ed")
+        sold_out_event = await site.open_event(
+            **TERMS | {"slug": "full", "pools": [{"key": "main", "capacity": 1}]}
+        )
+        ada, confirmed = await site.buy(event, "Ada"), await order_by_transfer(site, sold_out_event, "Di")
+        waitlisted = await site.buy(sold_out_event, "Ed")
     site.back_up()
     await issue_invoices()
     assert issued == ["GALA-0002", "GALA-0003", "FULL-0001", "BALL-0001"]
@@ -233,7 +240,10 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
 
 
 async def test_the_verdict_can_be_read_without_a_new_restore(site):
-    """Ada never pays. The money of Bo, whose registration is lost, is open until the organizer decides."""
+    """Bo's order is lost, so Bo's transfer is an open item until the organizer dismisses it.
+
+    Neither Ada's unpaid order nor unmatched payments from after the restore keep the verdict open.
+    """
 
     async def open_kinds():
         return [item.kind for item in (await check_restore(site.config)).open_items]
@@ -246,14 +256,16 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
         reference = (await site.buy(event, "Bo"))["payment"]["reference"]
     await site.restore()
     async with site.running():
-        first = await site.sell(event, "Cy")
+        first_invoice_number = await site.sell(event, "Cy")
         assert await open_kinds() == ["bank_transfers"]
         rows, path = f"Date,Amount,Payer,Purpose\n2031-01-02,7.00,Bo,{reference}\n", f"/v1/events/{event}"
         headers = {"content-type": "text/csv"}
         assert (await site.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
         assert await open_kinds() == ["unclear_transfers"]
-        (question,) = (await site.organizer.get(f"{path}/payment-questions")).json()["items"]
-        response = await site.organizer.post(f"{path}/payment-questions/{question['id']}/dismiss", json={})
+        (unmatched_payment,) = (await site.organizer.get(f"{path}/payment-questions")).json()["items"]
+        response = await site.organizer.post(
+            f"{path}/payment-questions/{unmatched_payment['id']}/dismiss", json={}
+        )
         assert response.is_success, response.text
         reference = (await site.buy(event, "Eve"))["payment"]["reference"]
         day = datetime.now(UTC).date() + timedelta(days=2)
@@ -261,7 +273,7 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
         assert (await site.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
         assert len((await site.organizer.get(f"{path}/payment-questions")).json()["items"]) == 2
         assert (await check_restore(site.config)).passed
-        assert (await site.sell(event, "Di")).split("-")[1] == first.split("-")[1]
+        assert (await site.sell(event, "Di")).split("-")[1] == first_invoice_number.split("-")[1]
     with (
         DataDirectoryLock(site.config.data.directory),
         pytest.raises(Mismatch, match="veltrix notice release"),

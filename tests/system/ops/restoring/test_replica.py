@@ -1,4 +1,8 @@
-"""A machine is lost, and restored from what the real Litestream has replicated."""
+"""Tests restoring a lost server from its replica, the continuous copy that a real Litestream writes.
+
+The replica is in a directory, or on a local S3 or SFTP server. `s3.is_away` simulates an outage.
+`follow_advice` runs the command that the server suggests when it refuses to start.
+"""
 
 import asyncio
 import os
@@ -21,6 +25,7 @@ from veltrix.domain import limits
 
 
 def keys_of(machine):
+    """Return the server's encryption keys by id."""
     with closing(sqlite3.connect(machine.directory / "vault.db")) as vault:
         return dict(vault.execute("SELECT id, key FROM keys"))
 
@@ -29,19 +34,19 @@ async def test_a_machine_dies_while_people_order_and_pay(tmp_path):
     """Replicated orders survive, also after an outage of S3. Lost payments are named and pause sales."""
     async with running_s3_server(tmp_path) as s3, replicated_sale(tmp_path, s3.settings("one")) as sale:
         await sale.machine.wait_until_replicated()
-        crowd = sale.start_buyers(10)
+        buyers = sale.start_buyers(10)
         s3.is_away = True
-        await until(lambda: len(sale.paid) >= 3 or crowd.done(), "payments")
-        s3.is_away, safe = False, set(sale.acknowledged)
+        await until(lambda: len(sale.paid) >= 3 or buyers.done(), "payments")
+        s3.is_away, replicated_orders = False, set(sale.acknowledged)
         await sale.machine.wait_until_replicated()
         s3.is_away = True
         await sale.run_buyer(1, pays=True)
         s3.is_away = False  # nothing is relayed before the kill
         for process in sale.machine.processes():
             process.suspend()
-        outcome = await sale.destroy_and_restore(crowd)
+        outcome = await sale.destroy_and_restore(buyers)
         assert outcome.lost_payments
-        assert safe <= {row["id"] for row in await sale.machine.export(sale.key, sale.event)}
+        assert replicated_orders <= {row["id"] for row in await sale.machine.export(sale.key, sale.event)}
 
 
 async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
@@ -122,6 +127,7 @@ async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
 
 
 async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
+    """Litestream keeps its snapshots at compaction level 9, in `ltx/9`."""
     replica = tmp_path / "replica"
     async with running_machine(tmp_path, replica_settings(replica)) as machine:
         key = await machine.key()

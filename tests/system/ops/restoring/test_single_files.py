@@ -1,4 +1,8 @@
-"""Startup detects a missing, outdated or damaged database file, and the suggested command repairs it."""
+"""Tests that startup detects a missing, outdated or damaged database file and suggests a working repair.
+
+`log.db` holds the commands, `ledger.db` the state that results from them, and `notices.db` the mail queue.
+`follow_advice` runs the suggested command.
+"""
 
 import json
 import shutil
@@ -57,6 +61,10 @@ async def check_that_only_new_mail_is_sent(platform, key, event):
 async def test_suggested_command_repairs_the_database_without_resending_mails(
     platform, tmp_path, names, fate, orders
 ):
+    """One order precedes the backup, one follows it, and one follows the repair.
+
+    The second order is lost only if both the log and the ledger are older.
+    """
     key, event, backup = await back_up_then_add_data(platform, tmp_path)
     for name in names.split():
         for file in platform.directory.glob(f"{name}*"):
@@ -74,7 +82,10 @@ async def test_suggested_command_repairs_the_database_without_resending_mails(
 
 
 async def test_files_that_are_newer_than_the_log_are_reconciled(platform, tmp_path):
-    """The ledger is rebuilt, and the notices of lost facts do not suppress new ones."""
+    """The ledger is rebuilt from the older log.
+
+    Mails recorded for lost orders must not suppress new mails.
+    """
     key, event, backup = await back_up_then_add_data(platform, tmp_path)
     for file in (*platform.directory.glob("ledger.db*"), *platform.directory.glob("notices.db*")):
         shutil.copy(file, backup)

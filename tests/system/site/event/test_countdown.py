@@ -1,4 +1,6 @@
-"""The page before a sale counts down by the server's clock, and opens without a reload."""
+"""Browser tests of the countdown to a sale, which follows the server's clock and opens the form without a
+reload.
+"""
 
 from __future__ import annotations
 
@@ -39,12 +41,12 @@ class Proxy:
                 await send(message)
             return
 
-        async def keep(message):
+        async def record_and_send(message):
             if is_page and self.request_counts[scope["path"]] == 1:
                 self.first_response.append(message)
             await send(message)
 
-        await self.app(scope, receive, keep)
+        await self.app(scope, receive, record_and_send)
 
 
 def in_two_hours(platform):

@@ -37,7 +37,7 @@ async def test_entrant_confirms_wins_and_verifies_the_draw(tmp_path):
             await tab.follow("Yes, confirm my entry")
             await assert_shows("You’re in the draw")
 
-            await pass_time(platform, event, "finished_ms")
+            await pass_time(platform, event, "finished_ms")  # until the draw has finished
             await tab.leave(f"Date.now = () => {platform.clock.now_ms()}; 0")  # the phone's time passes too
             assert await tab.run("document.querySelector('h1').innerText") == "You won the draw"
             await assert_shows("Please transfer")

@@ -1,6 +1,7 @@
-"""Browser tests of the page on which entrants verify a ticket draw by recomputing it.
+"""Browser tests of the page on which entrants verify a ticket draw (lottery) by recomputing it.
 
-The beacon is drand, a public source of randomness. A draw without it has a weaker proof.
+The random value comes from a public beacon, drand. The state "weaker" means verified with a warning: the draw
+used no beacon, or the organizer removed entries. An entry's place is its rank in the drawn order.
 """
 
 from tests.support.browser import browser
@@ -26,6 +27,8 @@ async def test_an_entrant_checks_the_draw(tmp_path):
     tampering = {}
 
     async def app(scope, receive, send):
+        """Serve uncached responses, and alter their bytes or fail the entry list as `tampering` specifies."""
+
         async def tampered(message):
             if message.get("status") == 200 and tampering.get("down") and scope["path"].endswith("/entries"):
                 message["status"] = 502

@@ -1,4 +1,10 @@
-"""The JavaScript draw verifier, run by Deno, agrees with the documented test vectors and with Python."""
+"""Tests that the JavaScript verifier of ticket draws, run by Deno, agrees with the test vectors and with
+Python.
+
+A draw's proof has a secret, the hash of the entry list and a signature from a public randomness beacon. They
+give the seed that determines each entry's place. The vectors cover versions 1 and 2 of the protocol. Failures
+invalidate a proof, while weaknesses are only warnings.
+"""
 
 import json
 import os
@@ -34,6 +40,7 @@ for (const [name, ...values] of await new Response(Deno.stdin.readable).json()) 
 }
 console.log(JSON.stringify(results));
 """
+"""JavaScript that runs the calls from stdin. Arguments 1 and 3 of `verifyDraw` are files, passed as bytes."""
 
 
 def run_script(directory, calls):

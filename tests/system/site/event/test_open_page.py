@@ -1,4 +1,4 @@
-"""An event's page that stays open shows what a new visitor would see."""
+"""Browser test that an open event page updates itself when the visitor returns to its tab."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from tests.support.serving import served
 TEXT = "document.getElementById('page').innerText"
 RETURN_TO_TAB = "document.dispatchEvent(new Event('visibilitychange'))"
 QUANTITY_FIELD = "document.querySelector('[name=\"n.std\"]')"
+"""JavaScript for the field with the number of tickets of the type `std`."""
 
 
 async def test_open_page_shows_event_changes_and_keeps_the_visitors_input_and_focus(tmp_path):

@@ -1,4 +1,8 @@
-"""Browser tests of the checkout while an order waits in the queue ("line") for its decision."""
+"""Browser tests of the checkout while an order waits in the queue ("line") for its decision.
+
+The tests stop the processing service to keep orders in the queue. The queue is not the waitlist, which an
+order joins after its decision if the event is full.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,9 @@ QUEUE_TEXT = "document.getElementById('line').innerText"
 BUTTON_TEXT = "document.querySelector('#order').textContent"
 STATUS_TEXT = "document.getElementById('said').textContent"
 CLICK_ORDER = "document.getElementById('order').click()"
-"""The order button ignores clicks just after its label changes, and while an order is being sent."""
+"""JavaScript that clicks the order button, which ignores clicks while sending or just after its label
+changes.
+"""
 LONGEST_EMAIL = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
 
 
@@ -35,7 +41,7 @@ async def wait_for_text(tab, script, text):
     return actual
 
 
-async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again(tmp_path):
+async def test_queued_buyer_sees_the_position_and_is_offered_a_freed_ticket(tmp_path):
     """The position survives a reload. If an order would join the waitlist, the button says so beforehand."""
     async with running_platform(SHOW_QUEUE_AT_ONCE) as platform, served(platform) as url:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
@@ -46,7 +52,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await tab.fill({"Name": "W" * limits.NAME_MAX_CHARS})
             await tab.fill({"E-mail": LONGEST_EMAIL})
             await platform.stop_processing()
-            first = asyncio.create_task(platform.register(event))
+            earlier_order = asyncio.create_task(platform.register(event))
             await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now")
             await wait_for_text(tab, QUEUE_TEXT, "you can close this page")
@@ -57,7 +63,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await wait_for_text(tab, QUEUE_TEXT, "person ahead of you")
             await platform.start_processing()
             await wait_for_text(tab, STATUS_TEXT, "not enough tickets left")
-            link = (await first).json()["link"]
+            link = (await earlier_order).json()["link"]
             cancelled = await platform.public.post(f"/v1/registrations/{link}/cancel")
             assert cancelled.status_code == 200, cancelled.text
             await wait_for_text(tab, STATUS_TEXT, "Tickets are available again")
@@ -69,7 +75,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await platform.register(waitlist_event, person("Bob"))
             await wait_for_text(tab, BUTTON_TEXT, "Join the waitlist")
             assert await tab.run("document.querySelector('[name=gets]').value") == "waitlist", (
-                "the form must record that"
+                "the form must record that the buyer expects the waitlist"
             )
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await platform.stop_processing()
@@ -87,7 +93,7 @@ async def test_order_for_a_just_sold_out_event_asks_before_joining_the_waitlist(
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await tab.run(
                 """dispatchEvent(new Event("pagehide")); window.isSamePage = true"""
-            )  # which closes its stream
+            )  # closes the page's stream, so that it misses Bob's order
             await platform.register(event, person("Bob"))
             await tab.run(CLICK_ORDER)
             await wait_for_text(tab, STATUS_TEXT, "just sold out. Nothing has been ordered yet.")
@@ -148,12 +154,12 @@ async def test_buyer_who_loses_the_last_ticket_in_the_queue_can_leave_the_waitli
             await tab.open(f"{url}/e/{event}?step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await platform.stop_processing()
-            first = asyncio.create_task(platform.register(event, person("Bob")))
+            earlier_order = asyncio.create_task(platform.register(event, person("Bob")))
             await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now")
             await wait_for_text(tab, QUEUE_TEXT, "If you don’t get one, you’ll join the waitlist.")
             await platform.start_processing()
-            await first
+            await earlier_order
             await wait_for_text(
                 tab, "document.querySelector('h1')?.textContent ?? ''", "You’re on the waitlist"
             )

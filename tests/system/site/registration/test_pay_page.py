@@ -65,11 +65,11 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
 
     While the provider is busy, the buyer sees a translated waiting page, which then redirects automatically.
     """
-    double_type, adapter = PROVIDERS[name]
-    labels, double = texts(language, "pages"), double_type()
-    provider = adapter(double.url)
+    fake_server_class, adapter = PROVIDERS[name]
+    labels, fake_server = texts(language, "pages"), fake_server_class()
+    provider = adapter(fake_server.url)
     cleanup = AsyncExitStack()
-    cleanup.callback(double.close)
+    cleanup.callback(fake_server.close)
     cleanup.push_async_callback(provider.close_connections)
     async with (
         cleanup,
@@ -77,16 +77,18 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
         served(platform) as url,
     ):
         await platform.wait_for_rules_adoption()
-        assert (await platform.organizer.put("/v1/payment-account", json=double.account)).is_success
+        assert (await platform.organizer.put("/v1/payment-account", json=fake_server.account)).is_success
         categories = [{"key": "std", "price": {"amount_minor": 2500}}]  # a single type is preselected
         event = await platform.open_event(payment={"online": {}}, categories=categories)
-        line = f'<script src="{url}/embed.js" data-event="{event}" data-lang="{language}" async></script>'
-        async with serve_website(line) as site:
+        script_tag = (
+            f'<script src="{url}/embed.js" data-event="{event}" data-lang="{language}" async></script>'
+        )
+        async with serve_website(script_tag) as site:
             await platform.organizer.put("/v1/website", json={"sites": [site]})
             with browser(tmp_path) as tab:
                 await tab.emulate(width=360, dark=False, language=language)
                 await tab.open(site)
-                double.faults.extend([Fault.BUSY] * 1000)
+                fake_server.faults.extend([Fault.BUSY] * 1000)
                 await asyncio.to_thread(in_frame, tab, CONTINUE)
                 await asyncio.to_thread(in_frame, tab, ORDER % language)
                 target, link = await asyncio.to_thread(in_frame, tab, LINK)
@@ -97,7 +99,7 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
                 assert labels["pay_held"] in text
                 assert await tab.off_screen() == []
                 assert await tab.violations() == []
-                double.faults.clear()
-                while not await tab.run(f"location.href.startsWith({json.dumps(double.url)})"):
+                fake_server.faults.clear()
+                while not await tab.run(f"location.href.startsWith({json.dumps(fake_server.url)})"):
                     pass
                 assert [error for error in tab.errors if "Content Security Policy" in error] == []

@@ -1,4 +1,8 @@
-"""Browser tests of the ticket page that attendees show at the entrance, including offline use."""
+"""Browser tests of the ticket page that attendees show at the entrance, including offline use.
+
+A page sets `data-kept` once it is cached for offline use. A ticket is a `.stub` on the order page and a
+`.pass` on the ticket page. Both stay white in dark mode, so that the QR code can be scanned.
+"""
 
 from __future__ import annotations
 
