@@ -47,11 +47,11 @@ async def disaster(part: str, s3: S3, sizes: argparse.Namespace) -> Outcome:
         if part == "large":
             await rush(sale, sizes.orders)
         if part == "outage":
-            s3.is_away = True
+            s3.is_down = True
             await asyncio.gather(
                 *(sale.run_buyer(sizes.away, pays=pays, every_s=1) for pays in (False, True))
             )
-            s3.is_away, back_s = False, time.monotonic()
+            s3.is_down, back_s = False, time.monotonic()
             await sale.machine.wait_until_replicated()
             log(f"outage: caught up within {time.monotonic() - back_s:.1f} s, after {sizes.away} s away")
         crowd = sale.start_buyers(ORDERS_PER_S, RUSH_BUYERS if part == "rush" else 0)

@@ -42,7 +42,7 @@ class ProviderRequest:
     port: int = 0
 
     @property
-    def steps(self):
+    def path_segments(self):
         """The segments of the path, without the API version."""
         return self.path.strip("/").split("/")[1:]
 
@@ -212,7 +212,7 @@ class Double:
         with self.lock:
             self._responses_by_key.clear()
 
-    def move(self, kind, amount, fee=0, page=None, refund=None):
+    def record_transaction(self, kind, amount, fee=0, page=None, refund=None):
         """Record a balance transaction."""
         self.moved.append(
             BalanceTransaction(
@@ -248,7 +248,7 @@ class Double:
         refund = Refund(self.new_id("re_"), amount, metadata, "pending" if self.has_balance else "queued")
         page.refunds.append(refund)
         if self.has_balance:
-            self.move("refund", -amount, 0, page, refund)
+            self.record_transaction("refund", -amount, 0, page, refund)
         return refund
 
     def top_up(self):
@@ -256,7 +256,7 @@ class Double:
         with self.lock:
             self.has_balance = True
             for page, refund in self._queued():
-                self.move("refund", -refund.amount, 0, page, refund)
+                self.record_transaction("refund", -refund.amount, 0, page, refund)
                 self.settle_refund(refund.id, "succeeded")
 
     def fail_queued_refunds(self):
@@ -281,7 +281,7 @@ class Double:
             self.payouts.append(payout)
             return payout
 
-    def part(self, items, start, *, after):
+    def paginate(self, items, start, *, after):
         """Return one page of `items`, newest first, and the remaining items.
 
         The page begins at the id `start`, or just past it if `after` is true.
@@ -291,7 +291,7 @@ class Double:
         first += 1 if after else 0
         return items[first : first + self.listed], items[first + self.listed :]
 
-    def happened(self, notice):
+    def queue_webhook(self, notice):
         """Queue a webhook, given as (URL, headers, body)."""
         self.notices.append(notice)
         if self.prompt:

@@ -21,10 +21,10 @@ SETTLEMENT_PERMISSIONS = {
 OPEN_MINUTES = {"ideal": 15, "creditcard": 30, "paypal": 3 * 1440, "banktransfer": 12 * 1440}
 """The minutes until an unpaid payment expires, by payment method."""
 DUPLICATE_REFUND_S = 3600
-_UNREACHABLE = re.compile(r"[^.]+|.*\.(localhost|local)|(127|10|192\.168)\.[\d.]+")
-AT = "2030-03-17T17:46:40+00:00"
-_PARTS = {"payments": "charge", "refunds": "refund", "chargebacks": "dispute"}
-_TYPES = {
+_PRIVATE_HOST = re.compile(r"[^.]+|.*\.(localhost|local)|(127|10|192\.168)\.[\d.]+")
+FIXED_TIMESTAMP = "2030-03-17T17:46:40+00:00"
+_KIND_BY_SETTLEMENT_LIST = {"payments": "charge", "refunds": "refund", "chargebacks": "dispute"}
+_MOLLIE_TYPE_BY_KIND = {
     "charge": "payment",
     "refund": "refund",
     "refund_failure": "returned-refund",
@@ -34,11 +34,11 @@ _TYPES = {
     "payout": "outgoing-transfer",
     "reserve_release": "rolling-reserve-release",
 }
-_CODES = {
+_CURRENCIES_BY_DECIMALS = {
     0: "ISK JPY",
     2: "AED AUD BRL CAD CHF CZK DKK EUR GBP HKD HUF ILS MXN MYR NOK NZD PHP PLN RON SEK SGD THB TWD USD ZAR",
 }
-DIGITS = {code: digits for digits, codes in _CODES.items() for code in codes.split()}
+DIGITS = {code: digits for digits, codes in _CURRENCIES_BY_DECIMALS.items() for code in codes.split()}
 """How many decimals Mollie's amounts have."""
 METHODS = {
     "creditcard": DIGITS,
@@ -58,10 +58,10 @@ _PROFILE = {
     "phone": "+31200000000",
     "businessCategory": None,
     "status": "verified",
-    "createdAt": AT,
+    "createdAt": FIXED_TIMESTAMP,
     "_links": {},
 }
-_OTHER_SHOP = {
+_OTHER_SHOP_PAYMENT = {
     "amount": {"currency": "EUR", "value": "12.00"},
     "description": "Order 12345",
     "redirectUrl": "https://shop.example.org/thanks",
@@ -104,7 +104,7 @@ class MollieDouble(Double):
 
     def sell_in_other_shop(self, metadata):
         with self.lock:
-            self.pay(self._create_payment(_OTHER_SHOP | {"metadata": metadata}).id)
+            self.pay(self._create_payment(_OTHER_SHOP_PAYMENT | {"metadata": metadata}).id)
 
     def pay(self, payment, method="creditcard"):
         """Pay on the checkout page. Return False if the payment is no longer open."""
@@ -114,7 +114,7 @@ class MollieDouble(Double):
                 return False
             page.state, page.method = "paid", method
             if method != "paypal":  # PayPal pays the organizer directly
-                self.move(
+                self.record_transaction(
                     "charge",
                     _value(page),
                     Decimal("0.01") if "." in page.sent["amount"]["value"] else 1,
@@ -127,7 +127,7 @@ class MollieDouble(Double):
         """Simulate a chargeback by the payer's bank."""
         with self.lock:
             self.payments[payment].disputed, self.payments[payment].dispute_status = True, "lost"
-            self.move("dispute", -_value(self.payments[payment]), 0, self.payments[payment])
+            self.record_transaction("dispute", -_value(self.payments[payment]), 0, self.payments[payment])
             self._send_webhook(self.payments[payment])
 
     def win_dispute(self, payment):
@@ -135,7 +135,7 @@ class MollieDouble(Double):
         with self.lock:
             page = self.payments[payment]
             page.disputed, page.dispute_status = False, "won"
-            self.move("dispute_reversal", _value(page), 0, page)
+            self.record_transaction("dispute_reversal", _value(page), 0, page)
             self._send_webhook(page)
 
     def units(self, amount_minor):
@@ -157,40 +157,48 @@ class MollieDouble(Double):
                 for candidate in page.refunds:
                     if candidate.id == refund:
                         if state in ("failed", "canceled") and candidate.state != "queued":
-                            self.move("refund_failure", candidate.amount, 0, page, candidate)
+                            self.record_transaction("refund_failure", candidate.amount, 0, page, candidate)
                         candidate.state = "refunded" if state == "succeeded" else state
                         if state != "canceled":
                             self._send_webhook(page)
 
     def do(self, request):
         """Authorize a request and return its response body, or raise `Refused`."""
-        if request.secret == BOOKS_KEY and request.steps in (["payments"], ["refunds"]):
-            if f"{request.steps[0]}.read" not in self.token_permissions:
+        if request.secret == BOOKS_KEY and request.path_segments in (["payments"], ["refunds"]):
+            if f"{request.path_segments[0]}.read" not in self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
-            return self._list_response(request.steps[0], [], request, None)
-        if request.secret != (BOOKS_KEY if request.steps[0] in ("settlements", "balances") else self.secret):
+            return self._list_response(request.path_segments[0], [], request, None)
+        if request.secret != (
+            BOOKS_KEY if request.path_segments[0] in ("settlements", "balances") else self.secret
+        ):
             raise Refused(401, {"title": "Unauthorized Request"})
-        if request.steps[0] == "balances":
+        if request.path_segments[0] == "balances":
             return self._primary_balance(request)
-        if request.steps[0] == "settlements":
-            needed = {"settlements.read", *(SETTLEMENT_PERMISSIONS[part] for part in request.steps[2:])}
+        if request.path_segments[0] == "settlements":
+            needed = {
+                "settlements.read",
+                *(SETTLEMENT_PERMISSIONS[part] for part in request.path_segments[2:]),
+            }
             if not needed <= self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
         return self._route(request)
 
     def _route(self, request):
-        match request.method, *request.steps:
+        match request.method, *request.path_segments:
             case "POST", "payments":
                 return self._payment(self._create_payment(request.sent))
             case "GET", "payments":
-                pages = [Payment("tr_other", _OTHER_SHOP, "expired"), *map(self._get_payment, self.payments)]
+                pages = [
+                    Payment("tr_other", _OTHER_SHOP_PAYMENT, "expired"),
+                    *map(self._get_payment, self.payments),
+                ]
                 return self._list_response("payments", pages, request, self._payment)
             case "GET", "settlements":
                 return self._list_response("settlements", self.payouts, request, self._settlement)
             case "GET", "settlements", payout if payout in {known.id for known in self.payouts}:
                 return next(self._settlement(known) for known in self.payouts if known.id == payout)
             case "GET", "settlements", payout, part:
-                kind = _PARTS[part]
+                kind = _KIND_BY_SETTLEMENT_LIST[part]
                 transactions = [
                     transaction
                     for transaction in self.moved
@@ -228,7 +236,7 @@ class MollieDouble(Double):
         assert ("testmode" in request.sent) == (self.mode == "test"), (
             "the token reads the other mode's balance"
         )
-        if request.steps[-1] == "transactions":
+        if request.path_segments[-1] == "transactions":
             return self._list_response(
                 "balance_transactions", self.transactions(), request, self._transaction
             )
@@ -236,7 +244,7 @@ class MollieDouble(Double):
             "resource": "balance",
             "id": "bal_1",
             "mode": "live",
-            "createdAt": AT,
+            "createdAt": FIXED_TIMESTAMP,
             "currency": self.currency,
             "description": "Primary balance",
             "status": "active",
@@ -249,7 +257,7 @@ class MollieDouble(Double):
         return {
             "resource": "balance-transaction",
             "id": transaction.id,
-            "type": _TYPES[transaction.kind],
+            "type": _MOLLIE_TYPE_BY_KIND[transaction.kind],
             "initialAmount": _money(transaction.amount, self.currency),
             "resultAmount": _money(transaction.amount - transaction.fee - transaction.reserve, self.currency),
             "deductionDetails": {
@@ -257,7 +265,7 @@ class MollieDouble(Double):
                 "reservations": _money(-transaction.reserve, self.currency),
             },
             "createdAt": datetime.fromtimestamp(transaction.at_s, UTC).isoformat(),
-            "context": {_TYPES[transaction.kind]: {"paymentId": transaction.page.id}}
+            "context": {_MOLLIE_TYPE_BY_KIND[transaction.kind]: {"paymentId": transaction.page.id}}
             if transaction.page
             else None,
         }
@@ -275,7 +283,7 @@ class MollieDouble(Double):
             raise Refused(422, {"field": "amount"})
         if any(amount["currency"] not in self.activated.get(name, ()) for name in sent.get("method", ())):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "method"})
-        if "webhookUrl" in sent and _UNREACHABLE.fullmatch(urlsplit(sent["webhookUrl"]).hostname):
+        if "webhookUrl" in sent and _PRIVATE_HOST.fullmatch(urlsplit(sent["webhookUrl"]).hostname):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "webhookUrl"})
         payment = Payment(self.new_id("tr_"), sent)
         self.payments[payment.id], self._created_s[payment.id] = payment, self.now_s()
@@ -318,7 +326,7 @@ class MollieDouble(Double):
 
     def _list_response(self, name, items, request, serialize):
         """Return one page of a list, with a link to the next page."""
-        page, remaining = self.part(items, request.sent.get("from"), after=False)
+        page, remaining = self.paginate(items, request.sent.get("from"), after=False)
         following = self._link(f"{request.path}?from={remaining[0].id}&limit=250") if remaining else None
         links = self._links("self", "documentation") | {"previous": None, "next": following}
         return {"count": len(page), "_embedded": {name: [serialize(item) for item in page]}, "_links": links}
@@ -341,8 +349,8 @@ class MollieDouble(Double):
             "id": payout.id,
             "status": "paidout",
             "amount": _money(payout.amount, payout.currency),
-            "createdAt": AT,
-            "settledAt": AT,
+            "createdAt": FIXED_TIMESTAMP,
+            "settledAt": FIXED_TIMESTAMP,
             "periods": {"2030": {"3": {"costs": costs}}},
         }
 
@@ -352,7 +360,7 @@ class MollieDouble(Double):
         amount = _money(
             transaction.refund.amount if transaction.refund else _value(transaction.page), currency
         )
-        body = {"id": transaction.id, "amount": amount, "createdAt": AT, "mode": "live"}
+        body = {"id": transaction.id, "amount": amount, "createdAt": FIXED_TIMESTAMP, "mode": "live"}
         body["settlementAmount"] = _money(transaction.amount, self.account_currency or currency)
         if transaction.kind == "charge":
             body = self._payment(transaction.page) | body
@@ -406,7 +414,7 @@ class MollieDouble(Double):
             headers = {"content-type": "application/x-www-form-urlencoded"}
             query = urlsplit(page.sent["webhookUrl"]).query
             url = f"{self.endpoint}?{query}" if self.endpoint and query else self.endpoint
-            self.happened((url, headers, urlencode({"id": page.id}).encode()))
+            self.queue_webhook((url, headers, urlencode({"id": page.id}).encode()))
 
 
 def _value(page):

@@ -12,7 +12,7 @@ import time
 
 from tests.payment_doubles.double import Double, Payment, Refused
 
-_CODES = {
+_CURRENCIES_BY_DECIMALS = {
     0: "BIF CLP DJF GNF JPY KMF KRW MGA PYG RWF VND VUV XAF XOF XPF",
     2: (
         "AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BMD BND BOB BRL BSD BWP BYN BZD CAD CDF CHF CNY COP "
@@ -23,9 +23,9 @@ _CODES = {
     ),
     3: "BHD JOD KWD OMR TND",
 }
-DIGITS = {code: digits for digits, codes in _CODES.items() for code in codes.split()}
+DIGITS = {code: digits for digits, codes in _CURRENCIES_BY_DECIMALS.items() for code in codes.split()}
 """How many decimals Stripe's amounts have."""
-STEPS = {"ISK": 100, "UGX": 100} | dict.fromkeys(_CODES[3].split(), 10)
+STEPS = {"ISK": 100, "UGX": 100} | dict.fromkeys(_CURRENCIES_BY_DECIMALS[3].split(), 10)
 """The number by which an amount must be divisible, by currency."""
 METHODS = {"card": DIGITS, "paypal": ("CHF", "EUR", "GBP", "USD"), "ideal": ("EUR",), "twint": ("CHF",)}
 """The activated payment methods, with their currencies."""
@@ -84,7 +84,7 @@ class StripeDouble(Double):
             if page.state != "open":
                 return False
             page.state = "complete"
-            self.move("charge", _amount(page), _amount(page) // 50, page)
+            self.record_transaction("charge", _amount(page), _amount(page) // 50, page)
             self._send_webhook("checkout.session.completed", self._session(page))
             return True
 
@@ -94,7 +94,9 @@ class StripeDouble(Double):
             self.payments[session].disputed = True
             self.payments[session].dispute_status = "needs_response"
             self.payments[session].respond_by_s = round(self.now_s()) + DISPUTE_RESPONSE_S
-            self.move("dispute", -_amount(self.payments[session]), DISPUTE_FEE, self.payments[session])
+            self.record_transaction(
+                "dispute", -_amount(self.payments[session]), DISPUTE_FEE, self.payments[session]
+            )
             self._send_webhook(
                 "charge.dispute.created", {"object": "dispute", "payment_intent": f"pi_{session}"}
             )
@@ -122,7 +124,9 @@ class StripeDouble(Double):
         """Close a dispute as won, and return the amount to the balance."""
         with self.lock:
             self.payments[session].dispute_status = "won"
-            self.move("dispute_reversal", _amount(self.payments[session]), 0, self.payments[session])
+            self.record_transaction(
+                "dispute_reversal", _amount(self.payments[session]), 0, self.payments[session]
+            )
             self._send_webhook(
                 "charge.dispute.closed", {"object": "dispute", "payment_intent": f"pi_{session}"}
             )
@@ -144,7 +148,7 @@ class StripeDouble(Double):
                 if candidate.id == refund
             )
             if state == "failed" and stored.state != "queued":
-                self.move("refund_failure", stored.amount, refund=stored)
+                self.record_transaction("refund_failure", stored.amount, refund=stored)
             stored.state = state
             self._send_webhook("refund.updated", self._refund_object(stored))
 
@@ -152,17 +156,19 @@ class StripeDouble(Double):
         """Authorize a request and return its response body, or raise `Refused`."""
         if request.secret not in (self.secret, NARROW_KEY):
             raise Refused(401, _error(f"Invalid API Key provided: {_masked(request.secret)}"))
-        if request.method == "POST" and request.steps[0] in self.read_only_resources:
-            raise _forbidden(request, f"rak_{request.steps[0]}_write")
-        if request.steps[0] in self.unreadable_resources:
-            raise _forbidden(request, f"rak_{request.steps[0]}_read")
-        if request.secret == NARROW_KEY and ("expand[]" in request.sent or request.steps[0] == "payouts"):
+        if request.method == "POST" and request.path_segments[0] in self.read_only_resources:
+            raise _forbidden(request, f"rak_{request.path_segments[0]}_write")
+        if request.path_segments[0] in self.unreadable_resources:
+            raise _forbidden(request, f"rak_{request.path_segments[0]}_read")
+        if request.secret == NARROW_KEY and (
+            "expand[]" in request.sent or request.path_segments[0] == "payouts"
+        ):
             raise _forbidden(request, "rak_balance_read")
-        match request.method, *request.steps:
+        match request.method, *request.path_segments:
             case "POST", "checkout", "sessions":
                 return self._session(self._create_session(request.sent))
             case "GET", "checkout", "sessions":
-                page, remaining = self.part(
+                page, remaining = self.paginate(
                     self.payments.values(), request.sent.get("starting_after"), after=True
                 )
                 sessions = [self._session(item, whole="expand[]" in request.sent) for item in page]
@@ -184,7 +190,7 @@ class StripeDouble(Double):
                     else self.payments.values()
                 )
                 refunds = [refund for page in pages for refund in page.refunds]
-                listed, remaining = self.part(refunds, request.sent.get("starting_after"), after=True)
+                listed, remaining = self.paginate(refunds, request.sent.get("starting_after"), after=True)
                 return {
                     "data": [self._refund_object(refund) for refund in listed],
                     "has_more": bool(remaining),
@@ -195,7 +201,7 @@ class StripeDouble(Double):
                 return {"id": self.account_id, "business_profile": {"name": "Acme"}}
         return (
             self._webhooks(request)
-            if request.steps == ["webhook_endpoints"]
+            if request.path_segments == ["webhook_endpoints"]
             else self._handle_accounting(request)
         )
 
@@ -217,11 +223,11 @@ class StripeDouble(Double):
 
     def _handle_accounting(self, request):
         """Answer a request about payouts and disputes."""
-        match request.method, *request.steps:
+        match request.method, *request.path_segments:
             case "GET", "payment_intents" | "charges":
                 return {"data": []}
             case "GET", "payouts":
-                page, remaining = self.part(self.payouts, request.sent.get("starting_after"), after=True)
+                page, remaining = self.paginate(self.payouts, request.sent.get("starting_after"), after=True)
                 return {"data": [_payout(item) for item in page], "has_more": bool(remaining)}
             case "GET", "payouts", payout if payout in {known.id for known in self.payouts}:
                 return next(_payout(item) for item in self.payouts if item.id == payout)
@@ -236,9 +242,9 @@ class StripeDouble(Double):
                     for item in self.transactions()
                     if item.at_s >= int(request.sent.get("created[gte]", 0))
                 ]
-                page, remaining = self.part(transactions, request.sent.get("starting_after"), after=True)
+                page, remaining = self.paginate(transactions, request.sent.get("starting_after"), after=True)
                 return {
-                    "data": [self._moved(item, self.currency) for item in page],
+                    "data": [self._expanded_transaction(item, self.currency) for item in page],
                     "has_more": bool(remaining),
                 }
             case "GET", "balance_transactions":
@@ -246,9 +252,9 @@ class StripeDouble(Double):
                 if not payout.automatic:
                     raise Refused(400, {"error": {"message": "Only automatic payouts can be filtered on."}})
                 transactions = [item for item in self.moved if item.payout == payout.id]
-                page, remaining = self.part(transactions, request.sent.get("starting_after"), after=True)
+                page, remaining = self.paginate(transactions, request.sent.get("starting_after"), after=True)
                 return {
-                    "data": [self._moved(item, payout.currency) for item in page],
+                    "data": [self._expanded_transaction(item, payout.currency) for item in page],
                     "has_more": bool(remaining),
                 }
             case "GET", "disputes":
@@ -366,7 +372,7 @@ class StripeDouble(Double):
             else None,
         }
 
-    def _moved(self, transaction, currency):
+    def _expanded_transaction(self, transaction, currency):
         """Return a balance transaction with its `source` expanded."""
         source = {"object": transaction.kind}
         if transaction.refund is not None:
@@ -400,7 +406,7 @@ class StripeDouble(Double):
 
     def _send_webhook(self, kind, subject):
         body = json.dumps({"type": kind, "data": {"object": subject}}).encode()
-        self.happened((self.endpoint, {"stripe-signature": self.signature(body)}, body))
+        self.queue_webhook((self.endpoint, {"stripe-signature": self.signature(body)}, body))
 
     def signature(self, body, at_s=None):
         """Sign a body as Stripe does."""

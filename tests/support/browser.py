@@ -110,10 +110,10 @@ _DAMAGED_TEXT = """document.fonts.ready.then(() => {
   return [...faults];
 })"""
 """A script that lists visible texts that are cut off or overlap."""
-_CLOSING_S = 10
+_CLOSE_TIMEOUT_S = 10
 _READ_BYTES = 1 << 20
 _INTERRUPTIONS_MAX = 5
-_START = """
+_LAUNCHER_SCRIPT = """
 import os, sys
 for end, place in ((1, 10), (2, 11)):
     os.dup2(int(sys.argv[end]), place)
@@ -339,7 +339,7 @@ class Browser:
         Chromium does not always confirm this, so the wait is limited.
         """
         number = self._running.send({"method": "Target.disposeBrowserContext", "params": self._profile})
-        while self._running.has_message(_CLOSING_S) and self._running.receive().get("id") != number:
+        while self._running.has_message(_CLOSE_TIMEOUT_S) and self._running.receive().get("id") != number:
             pass
 
     async def type(self, text: str) -> None:
@@ -441,7 +441,7 @@ def _start_browser(directory: Path, *options: str) -> Iterator[BrowserProcess]:
     program = chromium()
     child_read, send = os.pipe()
     receive, child_write = os.pipe()
-    start = [sys.executable, "-c", _START, str(child_read), str(child_write), program, *OPTIONS]
+    start = [sys.executable, "-c", _LAUNCHER_SCRIPT, str(child_read), str(child_write), program, *OPTIONS]
     command = [
         *start,
         *options,
@@ -469,7 +469,7 @@ def _start_browser(directory: Path, *options: str) -> Iterator[BrowserProcess]:
         os.close(receive)
 
 
-class _Shared:
+class _SharedBrowser:
     """The browser that all tests of this process share, because starting one takes seconds."""
 
     def __init__(self) -> None:
@@ -489,7 +489,7 @@ class _Shared:
         self._stack.close()
 
 
-_SHARED = _Shared()
+_SHARED = _SharedBrowser()
 
 
 def pytest_unconfigure() -> None:

@@ -36,13 +36,15 @@ class Vector(NamedTuple):
 
 PROOF = json.loads(re.search(r"```json\n(.*?)```", _TEXT, re.DOTALL)[1])
 ENTRIES = [Vector(*row[:3], int(row[3]), int(row[4])) for row in _ROWS if len(row) == 5]
-VALUES = {row[0]: row[1] for row in _ROWS if len(row) == 2 and not row[1].isdecimal()}
+EXPECTED_VALUES = {row[0]: row[1] for row in _ROWS if len(row) == 2 and not row[1].isdecimal()}
 ROUNDS = {row[0]: int(row[1]) for row in _ROWS if len(row) == 2 and row[1].isdecimal()}
-LINES = sorted(vector.entry for vector in ENTRIES)
-assert (len(ENTRIES), len(VALUES), len(ROUNDS)) == (5, 4, 4), "the document's tables were not understood"
+ENTRY_LINES = sorted(vector.entry for vector in ENTRIES)
+assert (len(ENTRIES), len(EXPECTED_VALUES), len(ROUNDS)) == (5, 4, 4), (
+    "the document's tables were not understood"
+)
 
 
-def file_of(lines: list[str]) -> str:
+def join_lines(lines: list[str]) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -58,23 +60,27 @@ class Case(NamedTuple):
     results: str | None = None
 
 
-def _case(failure: str = "", weakness: str = "", lines: list[str] = LINES, **changes: object) -> Case:
+def _case(failure: str = "", weakness: str = "", lines: list[str] = ENTRY_LINES, **changes: object) -> Case:
     """Return a case whose proof has `changes`. `failure` and `weakness` are space-separated names."""
     return Case(PROOF | changes, lines, failure.split(), weakness.split())
 
 
 def _with_matching_list(lines: list[str]) -> dict:
     """Return proof fields that match a tampered entry list, as a dishonest operator would publish."""
-    return {"lines": lines, "entries": len(lines), "list_hash": sha256(file_of(lines).encode()).hexdigest()}
+    return {
+        "lines": lines,
+        "entries": len(lines),
+        "list_hash": sha256(join_lines(lines).encode()).hexdigest(),
+    }
 
 
 _GIVEN_UP = {"given_up_at": "2023-08-23T16:04:24.000Z", "signature": None}
 _NO_BEACON = dict.fromkeys(("chain_hash", "public_key", "round", "signature"))
-_ALONE = _NO_BEACON | {"commitment": VALUES["commitment without a beacon"]}
+_COMMITTED_WITHOUT_BEACON = _NO_BEACON | {"commitment": EXPECTED_VALUES["commitment without a beacon"]}
 CASES = {
     "valid": _case(),
     "no entries": _case(**_with_matching_list([])),
-    "no beacon": _case(weakness="no_beacon", **_ALONE),
+    "no beacon": _case(weakness="no_beacon", **_COMMITTED_WITHOUT_BEACON),
     "given up": _case(weakness="given_up", **_GIVEN_UP),
     "given up early": _case("round", "given_up", **_GIVEN_UP | {"given_up_at": "2023-08-23T16:04:23.999Z"}),
     "almost late": _case(closes_at="2023-08-23T15:58:23.251Z"),
@@ -84,59 +90,73 @@ CASES = {
     "beacon denied afterwards": _case("commitment", "no_beacon", **_NO_BEACON),
     "beacon dropped silently": _case("signature", signature=None),
     "given up but signed": _case("signature", "given_up", given_up_at=_GIVEN_UP["given_up_at"]),
-    "signed without a beacon": _case("signature", "no_beacon", **_ALONE | {"signature": PROOF["signature"]}),
-    "round without a beacon": _case("round", "no_beacon", **_ALONE | {"round": 1000}),
+    "signed without a beacon": _case(
+        "signature", "no_beacon", **_COMMITTED_WITHOUT_BEACON | {"signature": PROOF["signature"]}
+    ),
+    "round without a beacon": _case("round", "no_beacon", **_COMMITTED_WITHOUT_BEACON | {"round": 1000}),
     "round too soon": _case("round", closed_at="2023-08-23T15:58:54.001Z"),
     "other chain": _case("commitment round", chain_hash="ab" * 32),
-    "entry dropped": _case("list", lines=LINES[1:]),
-    "entry replaced": _case("list", lines=[*LINES[:-1], "f" * 64]),
+    "entry dropped": _case("list", lines=ENTRY_LINES[1:]),
+    "entry replaced": _case("list", lines=[*ENTRY_LINES[:-1], "f" * 64]),
     "wrong count": _case("list", entries=6),
-    "entry twice": _case("list", **_with_matching_list([LINES[0], *LINES])),
-    "unsorted": _case("list", **_with_matching_list(LINES[::-1])),
+    "entry twice": _case("list", **_with_matching_list([ENTRY_LINES[0], *ENTRY_LINES])),
+    "unsorted": _case("list", **_with_matching_list(ENTRY_LINES[::-1])),
 }
 
-_FIELDS, _LIST, RESULTS = re.findall(r"```\w+\n(.*?)```", _TEXT_2, re.DOTALL)
-PROOF_2, LINES_2 = PROOF | json.loads(_FIELDS), _LIST.splitlines()
-SEED_2, _PLACES = re.search(r"seed is `(\w+)`.*?`([\d ]+)`", _TEXT_2, re.DOTALL).groups()
-PLACES_2 = dict(zip(LINES, map(int, _PLACES.split()), strict=True))
+_FIELDS, _LIST, RESULTS_V2 = re.findall(r"```\w+\n(.*?)```", _TEXT_2, re.DOTALL)
+PROOF_V2, ENTRY_LINES_V2 = PROOF | json.loads(_FIELDS), _LIST.splitlines()
+SEED_V2, _PLACES = re.search(r"seed is `(\w+)`.*?`([\d ]+)`", _TEXT_2, re.DOTALL).groups()
+PLACES_V2 = dict(zip(ENTRY_LINES, map(int, _PLACES.split()), strict=True))
 
 
-def _case_2(failure: str = "", weakness: str = "", lines=LINES_2, results=RESULTS, **changes: object) -> Case:
-    return Case(PROOF_2 | changes, lines, failure.split(), weakness.split(), results)
+def _case_2(
+    failure: str = "", weakness: str = "", lines=ENTRY_LINES_V2, results=RESULTS_V2, **changes: object
+) -> Case:
+    return Case(PROOF_V2 | changes, lines, failure.split(), weakness.split(), results)
 
 
-def _results(old: str, new: str, original: str = RESULTS) -> dict:
+def _tampered_results(old: str, new: str, original: str = RESULTS_V2) -> dict:
     """Return tampered results with a matching hash."""
     results = original.replace(old, new, 1)
     return {"results": results, "results_hash": sha256(results.encode()).hexdigest()}
 
 
-def _list(lines: list[str]) -> dict:
+def _with_matching_list_v2(lines: list[str]) -> dict:
     """Return proof fields that match a list with header lines, which are shorter than an entry's hash."""
     return _with_matching_list(lines) | {"entries": sum(len(line) >= 64 for line in lines)}
 
 
-_EMPTY = _list(LINES_2[:2]) | _results(RESULTS, "")
+_NO_ENTRIES = _with_matching_list_v2(ENTRY_LINES_V2[:2]) | _tampered_results(RESULTS_V2, "")
 _NO_RELAY = {"round_fixed_at": None, "latest_round": None}
 CASES |= {
     "2: valid": _case_2(),
-    "2: no entries": _case_2(**_EMPTY),
-    "2: a loser wins": _case_2("winners", **_results("waitlisted", "won")),
-    "2: a winner waits": _case_2("winners", **_results("won", "waitlisted")),
-    "2: a withdrawal is hidden": _case_2("winners", **_results("withdrawn_by_entrant", "waitlisted")),
-    "2: a result is missing": _case_2("winners", **_results(RESULTS.splitlines(keepends=True)[0], "")),
-    "2: a stranger's result": _case_2("winners", **_results(LINES[0], "0" * 64)),
+    "2: no entries": _case_2(**_NO_ENTRIES),
+    "2: a loser wins": _case_2("winners", **_tampered_results("waitlisted", "won")),
+    "2: a winner waits": _case_2("winners", **_tampered_results("won", "waitlisted")),
+    "2: a withdrawal is hidden": _case_2(
+        "winners", **_tampered_results("withdrawn_by_entrant", "waitlisted")
+    ),
+    "2: a result is missing": _case_2(
+        "winners", **_tampered_results(RESULTS_V2.splitlines(keepends=True)[0], "")
+    ),
+    "2: a stranger's result": _case_2("winners", **_tampered_results(ENTRY_LINES[0], "0" * 64)),
     "2: other results": _case_2("winners", results_hash="0" * 64),
-    "2: cancelled": _case_2("", "intervened", **_results("withdrawn_by_entrant", "cancelled_by_organizer")),
-    "2: erased": _case_2("", "intervened", **_results("withdrawn_by_entrant", "erased_by_organizer")),
-    "2: more seats": _case_2("list", lines=["seats 5,2", *LINES_2[1:]]),
-    "2: no seats": _case_2("list", **_list(LINES_2[2:])),
-    "2: a pool of its own": _case_2("list", **_list([*LINES_2[:-1], f"{LINES[-1]} 0,0,1"])),
+    "2: cancelled": _case_2(
+        "", "intervened", **_tampered_results("withdrawn_by_entrant", "cancelled_by_organizer")
+    ),
+    "2: erased": _case_2(
+        "", "intervened", **_tampered_results("withdrawn_by_entrant", "erased_by_organizer")
+    ),
+    "2: more seats": _case_2("list", lines=["seats 5,2", *ENTRY_LINES_V2[1:]]),
+    "2: no seats": _case_2("list", **_with_matching_list_v2(ENTRY_LINES_V2[2:])),
+    "2: a pool of its own": _case_2(
+        "list", **_with_matching_list_v2([*ENTRY_LINES_V2[:-1], f"{ENTRY_LINES[-1]} 0,0,1"])
+    ),
     "2: passed off as version 1": _case_2("list", protocol="veltrix-draw-1"),
     "2: stale relay": _case_2(latest_round=900),
     "2: slow clock ignored": _case_2("round", latest_round=990),
     "2: no relay asked": _case_2("round", **_NO_RELAY),
-    "2: given up without a relay": _case_2("", "given_up", **_NO_RELAY, **_GIVEN_UP, **_EMPTY),
+    "2: given up without a relay": _case_2("", "given_up", **_NO_RELAY, **_GIVEN_UP, **_NO_ENTRIES),
     "2: round before the list": _case_2("round", round_fixed_at="2023-08-23T15:58:51.249Z"),
     "2: round chosen late": _case_2("", "late", closes_at="2023-08-23T15:58:22.000Z"),
     "2: never published": _case_2("round", published_at=None),
@@ -145,8 +165,8 @@ CASES |= {
 }
 
 _FIELDS_3, _RESULTS_3 = re.findall(r"```\w+\n(.*?)```", _TEXT_3, re.DOTALL)
-_VERSION_3 = json.loads(_FIELDS_3) | {"lines": ["removed 2,0,0,0", *LINES_2], "results": _RESULTS_3}
-_ERASED = _EMPTY | _list(["removed 2,0,6,0", *LINES_2[:2]])
+_VERSION_3 = json.loads(_FIELDS_3) | {"lines": ["removed 2,0,0,0", *ENTRY_LINES_V2], "results": _RESULTS_3}
+_ERASED = _NO_ENTRIES | _with_matching_list_v2(["removed 2,0,6,0", *ENTRY_LINES_V2[:2]])
 
 
 def _case_3(failure: str = "", weakness: str = "", **changes: object) -> Case:
@@ -155,16 +175,16 @@ def _case_3(failure: str = "", weakness: str = "", **changes: object) -> Case:
 
 CASES |= {
     "3: valid": _case_3("", "winner_withdrawn"),
-    "3: no withdrawal": _case_3(**_results("withdrawn_by_entrant", "won", _RESULTS_3)),
-    "3: a loser wins": _case_3("winners", **_results("waitlisted", "won", _RESULTS_3)),
+    "3: no withdrawal": _case_3(**_tampered_results("withdrawn_by_entrant", "won", _RESULTS_3)),
+    "3: a loser wins": _case_3("winners", **_tampered_results("waitlisted", "won", _RESULTS_3)),
     "3: a skipped entry uses no seats": _case_3(
-        "winners", **_results("withdrawn_by_entrant", "cancelled_by_organizer", _RESULTS_3)
+        "winners", **_tampered_results("withdrawn_by_entrant", "cancelled_by_organizer", _RESULTS_3)
     ),
     "3: erased before closing": _case_3(
         "", "intervened_early", **_ERASED, removals=_VERSION_3["removals"] | {"erased_by_organizer": 6}
     ),
     "3: the proof hides removals": _case_3("list", **_ERASED),
     "3: the proof has no removals": _case_3("list", removals=None),
-    "3: the list has no removals": _case_3("list", **_list(LINES_2)),
+    "3: the list has no removals": _case_3("list", **_with_matching_list_v2(ENTRY_LINES_V2)),
     "3: passed off as version 2": _case_3("list", protocol="veltrix-draw-2"),
 }

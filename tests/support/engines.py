@@ -32,7 +32,7 @@ from veltrix.lab.cluster.tools import Account, EngineMissing, Tools
 if "VELTRIX_REQUIRE_ENGINES" in os.environ:
     os.environ["TESTS_REQUIRE_ENGINES"] = os.environ.pop("VELTRIX_REQUIRE_ENGINES")
 REQUIRED = os.environ.get("TESTS_REQUIRE_ENGINES", "") not in ("", "0")
-START_S = 90.0
+START_TIMEOUT_S = 90.0
 PORTS = range(10_000, 15_000)
 """Ports for test servers, below those of local clusters and the ephemeral range."""
 SCRATCH_BYTES = 4 << 30
@@ -51,7 +51,7 @@ class PostgresServer(NamedTuple):
 
 
 @dataclass
-class Running:
+class RunningProcess:
     """A process that a test started, and its log file."""
 
     process: subprocess.Popen[bytes]
@@ -59,13 +59,15 @@ class Running:
 
     def start_failure(self, ready: Callable[[], bool]) -> str | None:
         """Wait until the process is ready. If it exits or times out, return a message with its log's tail."""
-        deadline_s = time.monotonic() + START_S
+        deadline_s = time.monotonic() + START_TIMEOUT_S
         while not ready():
             exit_code = self.process.poll()
             if exit_code is not None or time.monotonic() > deadline_s:
                 tail = "\n".join(self.log.read_text(errors="replace").splitlines()[-15:])
                 state = (
-                    f"is not ready after {START_S:.0f} s" if exit_code is None else f"exited with {exit_code}"
+                    f"is not ready after {START_TIMEOUT_S:.0f} s"
+                    if exit_code is None
+                    else f"exited with {exit_code}"
                 )
                 return f"{state}:\n{tail}"
             time.sleep(0.05)
@@ -106,7 +108,7 @@ def _release_ports() -> None:
 @contextmanager
 def running(
     command: Sequence[str], log: Path, end: signal.Signals = signal.SIGKILL, account: Account | None = None
-) -> Iterator[Running]:
+) -> Iterator[RunningProcess]:
     """Run a process until the block exits or the thread that started it dies."""
     wrapper = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     if account is not None:
@@ -116,7 +118,7 @@ def running(
             [*wrapper, *command], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT
         )
     try:
-        yield Running(process, log)
+        yield RunningProcess(process, log)
     finally:
         process.send_signal(end)
         try:

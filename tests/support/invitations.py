@@ -12,7 +12,7 @@ from tests.support.notification.mails import parse_mail
 from tests.support.outages import simulated_platform
 from tests.support.payments.transfers import TERMS
 from tests.support.platform import fast_settings, person
-from veltrix.ports.notification.notices import OPEN, Wanted
+from veltrix.ports.notification.notices import OPEN, NoticeFilter
 
 ADA, GRACE = "Ada Lovelace <ada@example.org>", "grace@example.org"
 FREE = {"key": "std", "title": "Dinner"}
@@ -38,7 +38,7 @@ class InvitingOrganizer(MessageHarness):
         assert response.status_code == 200, response.text
         return response.json()
 
-    async def begin(self, addresses: str = "", **body: Any) -> str:
+    async def start_inviting(self, addresses: str = "", **body: Any) -> str:
         """Invite people, and return the id of the job."""
         response = await self.platform.organizer.post(
             f"{self.base}/invitations", json={"addresses": addresses, **body}
@@ -48,7 +48,7 @@ class InvitingOrganizer(MessageHarness):
 
     async def invite(self, addresses: str = ADA, **body: Any) -> str:
         """Invite people, wait for the mails, and return the link of the last invitation."""
-        await self.wait_for_job(await self.begin(addresses, **body))
+        await self.wait_for_job(await self.start_inviting(addresses, **body))
         return (await self.list_invitations())["items"][0]["url"].rpartition("/")[2]
 
     async def remind(self) -> dict[str, Any]:
@@ -72,7 +72,7 @@ class InvitingOrganizer(MessageHarness):
             if (await self.platform.notices.progress()).seq < actions:
                 return False
             return not await self.platform.notices.search(
-                Wanted(statuses=OPEN, kind="event_invitation"), None, 1
+                NoticeFilter(statuses=OPEN, kind="event_invitation"), None, 1
             )
 
         await self.until(is_idle)

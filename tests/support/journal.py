@@ -9,7 +9,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from tests.support.domain.conference import TRANSFER
-from tests.support.domain.partition import ORGANIZER, category, event_spec, under_rules
+from tests.support.domain.partition import ORGANIZER, event_spec, make_ticket_type, under_rules
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain.accounts.account import MoneySource
@@ -117,11 +117,11 @@ class Sale:
             return judgement
 
         self.partition.judge = record
-        ticket_types = category("std", price_minor=10_000, tax_bp=1_900), category("free")
+        ticket_types = make_ticket_type("std", price_minor=10_000, tax_bp=1_900), make_ticket_type("free")
         terms = PaymentTerms(at_door=True, transfer=TRANSFER)
         self.event = self.partition.create(event_spec(500, categories=ticket_types, payment=terms))
 
-    def ask(self, command, **options):
+    def submit(self, command, **options):
         decision = self.partition.submit(command, self.event, **options).decision
         assert decision.refusal is None, decision.detail
         return decision
@@ -131,9 +131,11 @@ class Sale:
 
     def pay(self, registration, amount_minor, reference="", **fields):
         person = self.partition.registration(registration).person
-        self.ask(RecordPayment(registration, person, amount_minor, reference, MoneySource.TRANSFER, **fields))
+        self.submit(
+            RecordPayment(registration, person, amount_minor, reference, MoneySource.TRANSFER, **fields)
+        )
 
-    def update(self):
+    def adopt_newest_rules(self):
         self.partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
 
     async def rows(self):

@@ -68,17 +68,17 @@ Process = ForkedProcess | asyncio.subprocess.Process
 
 
 async def veltrix(
-    *arguments: str, env: Mapping[str, str], one_output: bool = False, below: Sequence[str] = ()
+    *arguments: str, env: Mapping[str, str], merge_stderr: bool = False, wrapper: Sequence[str] = ()
 ) -> Process:
     """Start `veltrix ARGUMENTS`, optionally under a wrapper command or with stderr merged into stdout."""
-    if not below and env.get("PYTHONPATH") == os.environ.get("PYTHONPATH"):
-        return await _forked(arguments, env, one_output)
+    if not wrapper and env.get("PYTHONPATH") == os.environ.get("PYTHONPATH"):
+        return await _forked(arguments, env, merge_stderr)
     return await asyncio.create_subprocess_exec(
-        *below, sys.executable, "-m", "veltrix", *arguments,
+        *wrapper, sys.executable, "-m", "veltrix", *arguments,
         env=env,
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT if one_output else asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT if merge_stderr else asyncio.subprocess.PIPE,
     )  # fmt: skip
 
 

@@ -8,12 +8,12 @@ from tests.support.invitations import InvitingOrganizer
 from tests.support.platform import FAST_SETTINGS, new_idempotency_key, person, running_platform
 from tests.support.slots import EVENING, item
 
-FILM = EVENING | {
+PRICED_EVENT = EVENING | {
     "categories": [{"key": "std", "price": {"amount_minor": 2000}}],
     "payment": {"at_door": True},
     "returning": False,
 }
-VISITS = EVENING | {"programme": [item("visit", "19:00", "std", count=6, capacity=4)]}
+EVENT_WITH_SLOTS = EVENING | {"programme": [item("visit", "19:00", "std", count=6, capacity=4)]}
 TRANSFER = {"account_holder": "Example Society", "iban": "DE89370400440532013000", "days": 30}
 
 
@@ -72,7 +72,7 @@ class EventClient:
         return {slot["key"]: slot["start_time"][:16] for slot in (await self.call("GET", "/slots"))["items"]}
 
 
-async def open_event_client(platform, settings=FILM, **changes):
+async def open_event_client(platform, settings=PRICED_EVENT, **changes):
     return EventClient(platform, await platform.open_event(**settings | changes))
 
 

@@ -27,7 +27,7 @@ import pytest
 
 from tests.support.engines import (
     PostgresServer,
-    Running,
+    RunningProcess,
     answers_http,
     directory_for,
     free_port,
@@ -51,7 +51,7 @@ _END = "end"
 failed_starts: list[str] = []
 
 
-def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
+def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProcess, int]:
     node = KafkaNode(id=1, host=HOST, port=free_port(), controller_port=free_port(), directory=directory)
     configuration = directory / "server.properties"
     configuration.write_text(assignments(kafka_properties(node, [node])))
@@ -65,7 +65,7 @@ def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, in
     ), node.port
 
 
-def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
+def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProcess, int]:
     node = postgres.PostgresNode("postgres", HOST, free_port(), directory)
     account = unprivileged()
     account.chown(directory)
@@ -77,7 +77,7 @@ def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running,
     return stack.enter_context(running(command, directory / "log", signal.SIGQUIT, account)), node.port
 
 
-def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
+def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProcess, int]:
     member = etcd.EtcdMember("etcd", HOST, free_port(), free_port(), directory)
     start = etcd.start_command(tools, member, [member], "veltrix-tests")
     return stack.enter_context(running(start, directory / "log")), member.port
@@ -153,7 +153,7 @@ def _etcd_ready(port: int) -> bool:
 class Engine(NamedTuple):
     """The functions that start an engine (returning its process and port) and check its readiness."""
 
-    start: Callable[[Tools, Path, ExitStack], tuple[Running, int]]
+    start: Callable[[Tools, Path, ExitStack], tuple[RunningProcess, int]]
     ready: Callable[[int], bool]
 
 

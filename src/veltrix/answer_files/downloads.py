@@ -77,7 +77,7 @@ class AnswerDownloads:
     async def download(self, access: RegistrationAccess, query: Query) -> HttpResponse:
         if "question" not in query:
             raise invalid_query("question", "missing")
-        event, wanted = access.entry.event, (query["question"], query.get("seat", ""))
+        event, wanted = access.cached_event.event, (query["question"], query.get("seat", ""))
         (personal_data,) = await decrypt_registrations(self._ports.vault, [access.registration])
         for file in filter(
             access.may_read, requested_files(event.spec.form, access.registration, personal_data)

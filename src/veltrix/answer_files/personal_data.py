@@ -29,7 +29,10 @@ class AnswerFileData(PersonalDataStore):
 
         Beyond a total size, omit the content.
         """
-        forms = {presence.entry.event.id: presence.entry.event.spec.form for presence in subject.presences}
+        forms = {
+            presence.cached_event.event.id: presence.cached_event.event.spec.form
+            for presence in subject.presences
+        }
         answers: list[object] = []
         for event_data in (event_data for event_data in export.events if event_data.event in forms):
             answer_sets = [ticket.answers for ticket in event_data.seats]

@@ -227,11 +227,15 @@ class Connections:
         unsent = connection.transport.get_write_buffer_size()
         stuck = unsent and unsent == connection.unsent
         if (
-            connection.begun != connection.seen
+            connection.requests_started != connection.seen
             or unsent != connection.unsent
             or (connection.answering() and not stuck)
         ):
-            connection.since_s, connection.seen, connection.unsent = now_s, connection.begun, unsent
+            connection.since_s, connection.seen, connection.unsent = (
+                now_s,
+                connection.requests_started,
+                unsent,
+            )
         return now_s - connection.since_s
 
     def _close(

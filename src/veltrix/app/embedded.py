@@ -92,7 +92,7 @@ class Platform:
     async def start(self) -> None:
         """Start notification, then processing, then registration: each needs the ones started before it."""
         watch_bounds(self.metrics, self.processing.bounded())
-        is_processing_started = await self.erasure_check.before_reading()
+        is_processing_started = await self.erasure_check.complete_erasures()
         await self.notification.start()
         if not is_processing_started:
             await self.processing.start()

@@ -32,7 +32,7 @@ class ErasureCheck:
     vault: Vault
     processing: ProcessingService
 
-    async def before_reading(self) -> bool:
+    async def complete_erasures(self) -> bool:
         """Destroy the keys of all erased people. Return whether processing had to be started for that."""
         partitions = range(self.log.identity.partitions)
         destroyed_keys = await repeat_erasures(self.ledger, self.vault, partitions)

@@ -64,21 +64,23 @@ class Exchange:
         "_chunked",
         "_connection",
         "_continued",
-        "_repeat", "_start", "_wakeup",
+        "_repeat",
+        "_start",
+        "_wakeup",
         "answered",
-        "begun",
         "keep_alive",
+        "request_complete",
+        "response_started",
         "scope",
-        "whole",
     )  # fmt: skip
 
     def __init__(self, connection: HttpProtocol, scope: Scope, keep_alive: bool) -> None:
         self._connection = connection
         self.scope = scope
         self.keep_alive = keep_alive
-        self.whole = False
+        self.request_complete = False
         """Whether the whole request has arrived."""
-        self.begun = False
+        self.response_started = False
         """Whether part of the response has been sent."""
         self.answered = False
         self._body: bytes | None = None
@@ -92,7 +94,7 @@ class Exchange:
     def add(self, body: bytes, *, whole: bool = False) -> int:
         """Buffer a chunk of the request body (`whole` marks the last), and return the buffered size."""
         self._body = self._body + body if self._body else body
-        self.whole = whole
+        self.request_complete = whole
         self.wake()
         return len(self._body)
 
@@ -105,7 +107,7 @@ class Exchange:
         """Return the next chunk of the body. After the last one, wait for the client to disconnect."""
         connection = self._connection
         while self._body is None and not (self.answered or connection.lost):
-            if not (self.whole or self._continued):
+            if not (self.request_complete or self._continued):
                 self._continued = True
                 expects = any(name == b"expect" for name, _ in self.scope["headers"])  # always 100-continue
                 if expects and self.scope["http_version"] == "1.1":
@@ -116,12 +118,12 @@ class Exchange:
             return {"type": "http.disconnect"}
         body, self._body = self._body, None
         connection.resume_reading()
-        return {"type": "http.request", "body": body, "more_body": not self.whole}
+        return {"type": "http.request", "body": body, "more_body": not self.request_complete}
 
     async def send(self, message: Message) -> None:
         """Send an ASGI response message, waiting while the write buffer is full."""
-        if self._connection.full is not None:
-            await self._connection.full
+        if self._connection.drain_waiter is not None:
+            await self._connection.drain_waiter
         if message["type"] == "http.response.start":  # sent with the beginning of the body
             self._start = message
         elif message["type"] == REPEATABLE:
@@ -133,9 +135,11 @@ class Exchange:
         connection = self._connection
         if self._start is None:
             raise RuntimeError("an answer has one start, and then its body")
-        parts = [] if self.begun else self._head(self._start["status"], self._start.get("headers", []))
+        parts = (
+            [] if self.response_started else self._head(self._start["status"], self._start.get("headers", []))
+        )
         body: bytes = b"" if self._bodiless else message.get("body", b"")
-        self.begun, more_body = True, message.get("more_body", False)
+        self.response_started, more_body = True, message.get("more_body", False)
         if not self._chunked:
             parts.append(body)
         elif body:
@@ -152,7 +156,7 @@ class Exchange:
 
     def is_streaming(self) -> bool:
         """Return whether the response has started but is not complete."""
-        return self.begun and self._start is not None
+        return self.response_started and self._start is not None
 
     def finish(self, rest: bytes) -> None:
         """Write the remaining bytes of the response."""
@@ -185,7 +189,7 @@ class Exchange:
         connection = self._connection
         connection.server.tasks.discard(task)
         if not self.answered and not connection.lost:
-            if not self.begun:
+            if not self.response_started:
                 connection.transport.write(refusal(500))
             connection.transport.close()
 
@@ -262,9 +266,9 @@ class HttpProtocol(asyncio.Protocol):
         self.transport: asyncio.Transport
         self.client: tuple[str, int] | None = None
         self.lost = False
-        self.full: asyncio.Future[None] | None = None
+        self.drain_waiter: asyncio.Future[None] | None = None
         """A future that resolves when the full write buffer drains; None if the buffer is not full."""
-        self.begun = 0
+        self.requests_started = 0
         """How many requests have begun to arrive."""
         self.server = server_state
         self._app = config.loaded_app
@@ -312,13 +316,13 @@ class HttpProtocol(asyncio.Protocol):
     def eof_received(self) -> bool:
         """Keep a half-closed connection open if a complete request still awaits its response."""
         newest = self._newest
-        if newest is None or newest.answered or newest.is_streaming() or not newest.whole:
+        if newest is None or newest.answered or newest.is_streaming() or not newest.request_complete:
             return False
         newest.keep_alive = False
         return True
 
     def on_message_begin(self) -> None:
-        self.begun += 1
+        self.requests_started += 1
         self._url, self._headers, self._head_bytes = b"", [], 0
 
     def on_url(self, url: bytes) -> None:
@@ -349,7 +353,11 @@ class HttpProtocol(asyncio.Protocol):
         self._headers = None
         is_next, keep_alive = not self.answering(), version == "1.1" and parser.should_keep_alive()
         is_cacheable = (
-            is_next and keep_alive and is_unique and self.full is None and not self.transport.is_closing()
+            is_next
+            and keep_alive
+            and is_unique
+            and self.drain_waiter is None
+            and not self.transport.is_closing()
         )
         scope = {
             "type": "http",
@@ -391,7 +399,7 @@ class HttpProtocol(asyncio.Protocol):
         """Start the next queued request, or close the connection if keep-alive is off."""
         self.server.total_requests += 1
         if not exchange.keep_alive:
-            self._close_gracefully(whole=exchange.whole)
+            self._close_gracefully(whole=exchange.request_complete)
         elif self._waiting:
             self._begin(self._waiting.pop(0))
         self.resume_reading()
@@ -412,10 +420,10 @@ class HttpProtocol(asyncio.Protocol):
             self._newest.keep_alive = False
 
     def pause_writing(self) -> None:
-        self.full = self._loop.create_future()
+        self.drain_waiter = self._loop.create_future()
 
     def resume_writing(self) -> None:
-        full, self.full = self.full, None
+        full, self.drain_waiter = self.drain_waiter, None
         if full is not None and not full.done():
             full.set_result(None)
 
@@ -450,9 +458,9 @@ class HttpProtocol(asyncio.Protocol):
         self._parser, newest = None, self._newest
         if newest is not None and not newest.answered:
             newest.keep_alive = False
-            if newest.whole:
+            if newest.request_complete:
                 return
-        if newest is None or newest.answered or not newest.begun:
+        if newest is None or newest.answered or not newest.response_started:
             self.transport.write(refusal(status))
         self._close_gracefully(whole=newest is not None and not newest.answered)
 

@@ -18,7 +18,7 @@ from veltrix.ports.paging import all_deliveries
 
 if TYPE_CHECKING:
     from veltrix.ports.notification.admin_actions import AdminActionKind
-    from veltrix.ports.notification.notices import Delivery, Wanted
+    from veltrix.ports.notification.notices import Delivery, NoticeFilter
     from veltrix.ports.registration import NotificationPorts
 
 Organizer = Annotated[
@@ -113,7 +113,7 @@ def _print_notices(deliveries: list[Delivery]) -> None:
         row = _notice_json(delivery)
         recipient = row["endpoint"] or row["channel"]
         state = "held" if row["held"] else row["status"]
-        created, next_attempt = (_minute(row[name]) for name in ("created_at", "next_attempt_at"))
+        created, next_attempt = (_without_seconds(row[name]) for name in ("created_at", "next_attempt_at"))
         attempts = str(row["attempts"])
         table.add_row(
             row["id"], created, state, row["kind"], recipient, attempts, next_attempt, Text(row["detail"])
@@ -135,9 +135,9 @@ def show(
         import msgspec
 
         from veltrix.messaging.notices import attempt_out
-        from veltrix.ports.notification.notices import Wanted
+        from veltrix.ports.notification.notices import NoticeFilter
 
-        deliveries = await ports.deliveries.search(Wanted(ids=(notice,)), None, 1)
+        deliveries = await ports.deliveries.search(NoticeFilter(ids=(notice,)), None, 1)
         if not deliveries:
             return None
         attempts = [attempt_out(attempt) for attempt in await ports.deliveries.attempts(notice)]
@@ -238,7 +238,7 @@ def _request_action(
     print_text(f"Requested. The platform will {effect} while it runs; see veltrix notice list.")
 
 
-async def _organizers(ports: NotificationPorts, selection: Wanted) -> list[str]:
+async def _organizers(ports: NotificationPorts, selection: NoticeFilter) -> list[str]:
     """Return the organizers that own the selected notices."""
     from veltrix.web.problems import Problem
 
@@ -253,26 +253,28 @@ async def _organizers(ports: NotificationPorts, selection: Wanted) -> list[str]:
     return sorted(names)
 
 
-def _build_selection(organizer: str | None, filters: dict[str, Any], *, allow_empty: bool = False) -> Wanted:
+def _build_selection(
+    organizer: str | None, filters: dict[str, Any], *, allow_empty: bool = False
+) -> NoticeFilter:
     """Build a notice filter, validated as in the API.
 
     An empty filter is an error unless `allow_empty` is set.
     """
     from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
-    from veltrix.ports.notification.notices import NoticeStatus, Wanted
+    from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
     set_filters = {name: value for name, value in filters.items() if value}
     for status in set(set_filters.get("statuses", ())) - set(NoticeStatus):
         known = ", ".join(NoticeStatus)
         raise typer.BadParameter(f"{status!r} is not a status; use one of {known}", param_hint="--status")
     if allow_empty and not set_filters:
-        return Wanted(organizer=organizer)
+        return NoticeFilter(organizer=organizer)
     if not allow_empty and not set_filters.keys() - {"since", "until"}:
         raise typer.BadParameter("select notices by id, --organizer, --endpoint or --event")
     return notice_filter_from_body(organizer, request_body(NoticesChosen, set_filters))
 
 
-def _minute(time: str | None) -> str:
+def _without_seconds(time: str | None) -> str:
     return "" if time is None else time[:16]
 
 

@@ -14,7 +14,7 @@ from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
-    from veltrix.cli.trace_path import Path, Sources
+    from veltrix.cli.trace_path import RegistrationTimeline, Sources
     from veltrix.config import Config
 
 Which = Annotated[
@@ -54,23 +54,23 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
         _print(timeline)
 
 
-async def _find(config: Config, text: str) -> Path | None:
+async def _find(config: Config, text: str) -> RegistrationTimeline | None:
     import re
 
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.trace_path import Sources, path_of
+    from veltrix.cli.trace_path import Sources, registration_timeline
     from veltrix.ops.stores import opened_trace_stores
 
     async with opened_trace_stores(config) as (log, queries, deliveries, signer):
         sources = Sources(log, queries, deliveries)
         if re.fullmatch(r"reg_[0-9a-f]{32}", text):
-            return await path_of(sources, text)
+            return await registration_timeline(sources, text)
         link = signer.read_link(text)
         if link is not None:
-            return await path_of(sources, link.registration)
+            return await registration_timeline(sources, link.registration)
         receipt = signer.read_receipt(text.partition(".")[0])
         if receipt is not None:
-            return await _path_from_receipt(sources, receipt.command, receipt.partition, receipt.offset)
+            return await _timeline_from_receipt(sources, receipt.command, receipt.partition, receipt.offset)
     raise Failure(
         f"{text!r} is not a registration, link or token of this deployment",
         "use an id such as reg_0191…, a link such as r1…, or the token after /v1/decisions/",
@@ -78,9 +78,11 @@ async def _find(config: Config, text: str) -> Path | None:
     )
 
 
-async def _path_from_receipt(sources: Sources, command: str, partition: int, offset: int) -> Path:
+async def _timeline_from_receipt(
+    sources: Sources, command: str, partition: int, offset: int
+) -> RegistrationTimeline:
     from veltrix.cli.common.failures import Failure
-    from veltrix.cli.trace_path import path_of_command
+    from veltrix.cli.trace_path import command_timeline
     from veltrix.web.links import OFFSET_UNKNOWN
 
     if not 0 <= partition < sources.log.identity.partitions:
@@ -93,10 +95,10 @@ async def _path_from_receipt(sources: Sources, command: str, partition: int, off
             "try again in a moment; if this stays the same, the request can be repeated safely",
             ExitCode.NEGATIVE,
         )
-    return await path_of_command(sources, command, partition, offset)
+    return await command_timeline(sources, command, partition, offset)
 
 
-def _print(timeline: Path) -> None:
+def _print(timeline: RegistrationTimeline) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console

@@ -20,7 +20,7 @@ from veltrix.observability.tracing import trace_id_of
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import Head
 from veltrix.ports.log import Log, LogRecord
-from veltrix.ports.notification.notices import WRITTEN_TO_FILE, AttemptRow, Deliveries, Delivery, Wanted
+from veltrix.ports.notification.notices import WRITTEN_TO_FILE, AttemptRow, Deliveries, Delivery, NoticeFilter
 from veltrix.ports.queries import Queries
 
 NOTICES_MAX: Final = 200
@@ -127,7 +127,7 @@ def _code(attempt: AttemptRow) -> str:
 
 
 @dataclass(slots=True)
-class Path:
+class RegistrationTimeline:
     """The known commands of a registration, or a single command that has no registration yet."""
 
     registration: str
@@ -185,7 +185,7 @@ class Sources:
     deliveries: Deliveries
 
 
-async def path_of(sources: Sources, registration: str) -> Path | None:
+async def registration_timeline(sources: Sources, registration: str) -> RegistrationTimeline | None:
     """Build the timeline of a registration, or return None if it does not exist.
 
     It covers the command that created the registration (at the offset `undrawn_arrival`), and each command
@@ -195,7 +195,7 @@ async def path_of(sources: Sources, registration: str) -> Path | None:
     if stored is None:
         return None
     partition = partition_of(registration)
-    notice_filter = Wanted(registration=registration)
+    notice_filter = NoticeFilter(registration=registration)
     notices = await sources.deliveries.search(notice_filter, None, NOTICES_MAX)
     offsets = {stored.undrawn_arrival}
     by_offset: dict[int, list[Delivery]] = {}
@@ -210,21 +210,25 @@ async def path_of(sources: Sources, registration: str) -> Path | None:
         await _trace_command(sources, partition, offset, head, by_offset.get(offset, ()))
         for offset in sorted(offsets)
     ]
-    return Path(registration, stored.status.value, stored.event, partition, traces)
+    return RegistrationTimeline(registration, stored.status.value, stored.event, partition, traces)
 
 
-async def path_of_command(sources: Sources, command: str, partition: int, offset: int) -> Path:
+async def command_timeline(
+    sources: Sources, command: str, partition: int, offset: int
+) -> RegistrationTimeline:
     """Build the timeline of the command's registration, or of the command alone if it has no registration."""
     decided = await sources.queries.decision(command)
     if decided is not None and decided[0].subject.startswith(REGISTRATION):
-        timeline = await path_of(sources, decided[0].subject)
+        timeline = await registration_timeline(sources, decided[0].subject)
         if timeline is not None:
             return timeline
     head = await sources.queries.head(partition)
     command_offset = offset if decided is None else decided[0].offset
     trace = await _trace_command(sources, partition, command_offset, head, ())
     event = "" if decided is None else decided[0].event
-    return Path("", "undecided" if trace.decision is None else "no registration", event, partition, [trace])
+    return RegistrationTimeline(
+        "", "undecided" if trace.decision is None else "no registration", event, partition, [trace]
+    )
 
 
 async def _trace_command(

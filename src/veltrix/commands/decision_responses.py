@@ -90,9 +90,9 @@ class DecisionResponses:
         self._event_cache = event_cache
         self._notes = notes
         self._by_kind: dict[str, Callable[[DecidedCommand, str | None], Awaitable[JsonResponse[Any]]]] = {
-            "check_in": self._checked_in,
-            "erase_person": self._erased,
-            "delete_event": self._deleted,
+            "check_in": self._check_in_response,
+            "erase_person": self._erasure_response,
+            "delete_event": self._deletion_response,
         }
 
     async def build(
@@ -107,14 +107,16 @@ class DecisionResponses:
         if api_key and not (api_key.organizer == decision.organizer and api_key.sees(decision.event)):
             api_key = None
         if decision.kind == "register":
-            return await self._registered(decided, generated_key, api_key)
+            return await self._new_registration_response(decided, generated_key, api_key)
         if decision.kind in REGISTRATION_KINDS:
-            return await self._changed(decided, generated_key, api_key)
+            return await self._change_response(decided, generated_key, api_key)
         if decision.kind in EVENT_KINDS:
-            return await self._event(decided, generated_key, api_key)
+            return await self._event_response(decided, generated_key, api_key)
         return await self._by_kind[decision.kind](decided, generated_key)
 
-    async def _add_readable(self, body: RegistrationOut, registration: Registration, api_key: ApiKey) -> None:
+    async def _add_organizer_fields(
+        self, body: RegistrationOut, registration: Registration, api_key: ApiKey
+    ) -> None:
         """Add the fields that the API key may read. They are left out if a store is unavailable."""
         if not has_scope(api_key, Scope.READ):
             return
@@ -124,7 +126,7 @@ class DecisionResponses:
             row_out(body, *await decrypt_registrations(self._vault, [registration]))
             await self._notes.add_to(event.organizer, [body])
 
-    async def _registered(
+    async def _new_registration_response(
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """Build the response for a new registration, with the holder's secret link to it."""
@@ -140,7 +142,7 @@ class DecisionResponses:
         registration_body.payment = opening_balance_out(registration)
         if api_key:
             registration_body.order = order_of(registration)
-            await self._add_readable(registration_body, registration, api_key)
+            await self._add_organizer_fields(registration_body, registration, api_key)
         if len(registration.seats) > 1:  # an add-on always comes with a ticket
             add_addon_positions(
                 registration_body, await self._waitlists.addons_ahead(registration, result_fact.partition)
@@ -155,7 +157,7 @@ class DecisionResponses:
             body.idempotency_key = generated_key
         return json_response(body, 201, [(b"location", f"/v1/registrations/{link}".encode())])
 
-    async def _event(
+    async def _event_response(
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """Build the response for an event that was created or changed."""
@@ -179,10 +181,12 @@ class DecisionResponses:
         body = event_out(event, self._links.event_page(event.id), full=True, hashes=hashes)
         return json_response(body, 201 if created else 200, headers)
 
-    async def _deleted(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+    async def _deletion_response(
+        self, decided: DecidedCommand, generated_key: str | None
+    ) -> JsonResponse[Any]:
         return JsonResponse(204)
 
-    async def _changed(
+    async def _change_response(
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """Build the response for a changed registration.
@@ -203,7 +207,7 @@ class DecisionResponses:
         add_balance(registration_body, (await self._event_cache.find(registration.event)).event, registration)
         body = Changed(registration_body, decision_ref(decision))
         if api_key:
-            await self._add_readable(registration_body, registration, api_key)
+            await self._add_organizer_fields(registration_body, registration, api_key)
             entries = result_fact.fact.entries if result_fact else ()
             body.payment = next(
                 (entry.payment for entry in entries if entry.kind is EntryKind.PAYMENT), UNSET
@@ -214,7 +218,9 @@ class DecisionResponses:
             body.idempotency_key = generated_key
         return json_response(body, 200, [(b"etag", etag(registration.version))])
 
-    async def _checked_in(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+    async def _check_in_response(
+        self, decided: DecidedCommand, generated_key: str | None
+    ) -> JsonResponse[Any]:
         result_fact = decided.own
         assert result_fact is not None and result_fact.fact.registration is not None, (
             "a check-in has its fact"
@@ -242,7 +248,9 @@ class DecisionResponses:
         )
         return json_response(body)
 
-    async def _erased(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+    async def _erasure_response(
+        self, decided: DecidedCommand, generated_key: str | None
+    ) -> JsonResponse[Any]:
         body = Erased(True, decided.decision.event, decision_ref(decided.decision))
         if generated_key is not None:
             body.idempotency_key = generated_key

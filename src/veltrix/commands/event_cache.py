@@ -136,9 +136,9 @@ class EventCache:
         self._refreshing.add(task)
         task.add_done_callback(self._refreshing.discard)
         self._loading[event] = loading = asyncio.get_running_loop().create_future()
-        task.add_done_callback(lambda _: self._refreshed(event, loading))
+        task.add_done_callback(lambda _: self._finish_refresh(event, loading))
 
-    def _refreshed(self, event: str, loading: asyncio.Future[CachedEvent | None]) -> None:
+    def _finish_refresh(self, event: str, loading: asyncio.Future[CachedEvent | None]) -> None:
         self._loading.pop(event, None)
         if not loading.done():
             loading.set_result(self._entries.get(event))

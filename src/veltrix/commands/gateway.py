@@ -138,8 +138,8 @@ class CommandGateway:
         _, end_offset = await self._log.bounds(progress.partition)
         head = await self._queries.head(progress.partition)
         progress.end_offset = max(progress.end_offset, end_offset)
-        progress.decided(head.next_offset if head is not None else 0)
-        progress.adopted(head.rules_version if head is not None else 0)
+        progress.record_decided(head.next_offset if head is not None else 0)
+        progress.record_rules_version(head.rules_version if head is not None else 0)
 
     async def append_and_wait(
         self,
@@ -156,7 +156,7 @@ class CommandGateway:
         """
         progress = self.progress[partition]
         if progress.rules_version < limits.NEWEST_RULES:
-            envelope = await self._for_rules_of(partition, envelope)
+            envelope = await self._adapt_to_rules_version(partition, envelope)
         self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)
         record = Record(encode_command(envelope), trace, self._replies.address)
         if len(record.value) > limits.RECORD_MAX_BYTES:  # some short bodies make long commands
@@ -206,7 +206,7 @@ class CommandGateway:
         """Return whether the partition uses at least this rules version, reading the ledger if in doubt."""
         progress = self.progress[partition]
         if progress.rules_version < version and (head := await self._queries.head(partition)) is not None:
-            progress.adopted(head.rules_version)
+            progress.record_rules_version(head.rules_version)
         return progress.rules_version >= version
 
     async def has_journal(self, partition: int) -> bool:
@@ -225,7 +225,7 @@ class CommandGateway:
         """Raise `Problem` upgrade_in_progress if `append_and_wait` would, so that callers can fail early."""
         await self.require_rules(partition, required_rules(command))
 
-    async def _for_rules_of(self, partition: int, envelope: Envelope) -> Envelope:
+    async def _adapt_to_rules_version(self, partition: int, envelope: Envelope) -> Envelope:
         """Return the command in a form that the partition's rules version supports, or raise `Problem`."""
         version = oldest_rules_for(envelope.body)
         if self.progress[partition].rules_version >= version:
@@ -304,7 +304,7 @@ class CommandGateway:
     def advanced(self, partition: int, next_offset: int) -> None:
         """Record that all commands of a partition before `next_offset` are decided."""
         progress = self.progress[partition]
-        if progress.decided(next_offset):
+        if progress.record_decided(next_offset):
             self._offset_waiters[partition].passed(next_offset)
             self._on_progress(progress)
 
@@ -358,7 +358,7 @@ class CommandGateway:
     ) -> None:
         if self.appends.record_success(progress.partition):
             _log.info("appends_succeed_again", partition=progress.partition)
-        progress.appended(offset, envelope.event if type(envelope.body) is Register else "")
+        progress.record_append(offset, envelope.event if type(envelope.body) is Register else "")
         ended_s = self._clock.monotonic_s()
         self._meters.appended(envelope.kind, ended_s - began_s, envelope.event)
         if self._tracer.enabled and (span_parent := self._tracer.sampled_context(trace)) is not None:
@@ -412,7 +412,7 @@ class CommandGateway:
                 for reply_future in watching:
                     wake_waiter(reply_future, reply)
         for partition, decision in last_decisions.items():
-            self.progress[partition].adopted(decision.rules_version)
+            self.progress[partition].record_rules_version(decision.rules_version)
             self.advanced(partition, decision.offset + 1)
 
     async def _resolve_duplicate(

@@ -55,14 +55,14 @@ class _Queue:
 
     def __init__(self, per_step: Callable[[], int], yields_to: Sequence[_Queue] = ()) -> None:
         self.arrived = 0
-        self.left = 0
+        self.departed = 0
         self.waiting_for: Counter[str] = Counter()
         self._per_step = per_step
         self._yields_to = yields_to
         self._steps_yielded = 0
         self._stepping = False
-        self._in_step = 0
-        self._passed_in_step = 0
+        self._released_in_step = 0
+        self._bypassed_in_step = 0
         self._turns: deque[asyncio.Future[None]] = deque()
 
     async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
@@ -70,15 +70,15 @@ class _Queue:
         if not self._stepping:
             self._stepping = True
             asyncio.get_running_loop().call_soon(self._next_step)
-        if waiting_for and group_key not in waiting_for and self._passed_in_step < _BYPASSES_PER_STEP:
-            self._passed_in_step += 1
+        if waiting_for and group_key not in waiting_for and self._bypassed_in_step < _BYPASSES_PER_STEP:
+            self._bypassed_in_step += 1
             return
         if queue_entry is not None:
             queue_entry.number = self.arrived
         self.arrived += 1
-        if not waiting_for and self._in_step < self._per_step():
-            self._in_step += 1
-            self.left += 1
+        if not waiting_for and self._released_in_step < self._per_step():
+            self._released_in_step += 1
+            self.departed += 1
             return
         turn = asyncio.get_running_loop().create_future()
         self._turns.append(turn)
@@ -86,23 +86,23 @@ class _Queue:
         try:
             await turn
         finally:
-            self.left += 1
+            self.departed += 1
             waiting_for[group_key] -= 1
             if not waiting_for[group_key]:
                 del waiting_for[group_key]
 
     def _next_step(self) -> None:
-        turns, self._passed_in_step = self._turns, 0
+        turns, self._bypassed_in_step = self._turns, 0
         if self._steps_yielded < _STEPS_YIELDED_MAX and any(queue.waiting_for for queue in self._yields_to):
             self._steps_yielded += 1
-            self._in_step = 0
+            self._released_in_step = 0
         else:
             self._steps_yielded = 0
-            self._in_step = min(self._per_step(), len(turns))
+            self._released_in_step = min(self._per_step(), len(turns))
         self._stepping = bool(turns)
         if turns:
             asyncio.get_running_loop().call_soon(self._next_step)
-        for _ in range(self._in_step):
+        for _ in range(self._released_in_step):
             turn = turns.popleft()
             if not turn.done():  # otherwise its client has disconnected
                 turn.set_result(None)
@@ -138,7 +138,7 @@ class Intake:
 
     def ahead(self, queue_entry: QueueEntry) -> int:
         """How many registrations arrived before this one and have not started."""
-        return max(0, queue_entry.number - self._unstarted.left)
+        return max(0, queue_entry.number - self._unstarted.departed)
 
     def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[None]:
         """Wait until a request may be parsed.

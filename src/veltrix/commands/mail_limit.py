@@ -109,7 +109,7 @@ class MailRequest(msgspec.Struct, frozen=True, array_like=True):
     def is_repeated_in(self, requests: Iterable[MailRequest]) -> bool:
         return any((other.allowance, other.id) == (self.allowance, self.id) for other in requests)
 
-    def fits_beside(self, requests: Sequence[MailRequest]) -> bool:
+    def is_within_quota(self, requests: Sequence[MailRequest]) -> bool:
         """Return whether the quota allows this request in addition to the already counted `requests`."""
         same_allowance = [other for other in requests if other.allowance is self.allowance]
         if self.allowance is not Allowance.TICKETS:
@@ -121,7 +121,7 @@ class MailRequest(msgspec.Struct, frozen=True, array_like=True):
         )
 
 
-class _Seen(NamedTuple):
+class _FirstTicketMail(NamedTuple):
     """The time of a mailbox's first ticket mail in this process, and its request if not yet stored."""
 
     at_ms: int
@@ -141,7 +141,7 @@ class MailLimit:
         self._mailer = mailer
         self._records = RecordStore(ports.documents, signer, ports.entropy, "mail-count", list[MailRequest])
         self._withheld = WithheldMailStore(ports.documents, signer, ports.entropy)
-        self._seen: OrderedDict[str, _Seen] = OrderedDict()
+        self._seen: OrderedDict[str, _FirstTicketMail] = OrderedDict()
 
     async def admit(self, allowance: Allowance, email: str, request_id: str, mails: int = 1) -> bool:
         """Count mails that are sent without a command, and return whether they may be sent."""
@@ -158,8 +158,8 @@ class MailLimit:
         if self._applies_to(envelope):
             first = first or envelope
             request = self._request(Allowance.TICKETS, first, first.event)
-            if mailboxes := await self._beyond_limit(envelope.organizer, emails, request):
-                await self._combine(envelope, mailboxes)
+            if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
+                await self._mark_as_combined(envelope, mailboxes)
 
     async def check_rebooking(self, organizer: str, registration: Registration, to: str) -> None:
         """Count the mails of a rebooking to another event. Its job calls `mark_rebooking` later."""
@@ -169,7 +169,7 @@ class MailLimit:
             )
             boxes = [registration.box, *(ticket.box for ticket in registration.active_tickets())]
             emails = await self._emails(registration.event, boxes)
-            if mailboxes := await self._beyond_limit(organizer, emails, request):
+            if mailboxes := await self._mailboxes_over_limit(organizer, emails, request):
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
 
     async def mark_rebooking(self, envelope: Envelope, old: Registration) -> None:
@@ -177,7 +177,7 @@ class MailLimit:
         if self._settings.current.limit_per_recipient:
             withheld = await self._withheld.recipients(envelope.organizer, [f"{old.id} {envelope.event}"])
             for mailboxes in withheld.values():
-                await self._combine(envelope, mailboxes)
+                await self._mark_as_combined(envelope, mailboxes)
 
     async def check_change(self, envelope: Envelope, event: Event, registration: Registration) -> None:
         """Count the mails of a command about a registration, and mark a new holder who is beyond the limit.
@@ -188,12 +188,12 @@ class MailLimit:
         if isinstance(command, IssueInvoice) and registration.invoices:
             buyer = buyer_in(registration, command.order or order_of(registration))
             emails = await self._emails(event.id, [None if buyer is None else buyer.box])
-            await self._require(emails, self._request(Allowance.INVOICES, envelope))
+            await self._admit_or_raise(emails, self._request(Allowance.INVOICES, envelope))
         if _names_new_holder(envelope, registration):
             emails = await self._emails(event.id, [envelope.box])
             request = self._request(Allowance.TICKETS, envelope)
-            if mailboxes := await self._beyond_limit(envelope.organizer, emails, request):
-                await self._combine(envelope, mailboxes)
+            if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
+                await self._mark_as_combined(envelope, mailboxes)
         is_about_money = isinstance(command, Cancel) and statement_of(event, registration).payments
         if isinstance(command, _WITH_RECEIPT) and not is_about_money:
             await self._count_receipts(envelope, registration)
@@ -208,14 +208,16 @@ class MailLimit:
         people = await decrypt_payloads(self._ports.vault, event, boxes)
         return [person.email for person in people if person is not None and person.email]
 
-    async def _require(self, emails: Iterable[str], request: MailRequest) -> None:
+    async def _admit_or_raise(self, emails: Iterable[str], request: MailRequest) -> None:
         for email in emails:
             if not await self._admit(email, request):
                 if request.is_command and await self._ports.queries.decision(request.id) is not None:
                     return  # a repeated request gets its first answer
                 raise Problem("too_many_mails")
 
-    async def _beyond_limit(self, organizer: str, emails: Iterable[str], request: MailRequest) -> list[str]:
+    async def _mailboxes_over_limit(
+        self, organizer: str, emails: Iterable[str], request: MailRequest
+    ) -> list[str]:
         """Count a request, and return the hashes of the mailboxes whose quota it exceeds."""
         return [
             self._withheld.mailbox(email)
@@ -223,7 +225,7 @@ class MailLimit:
             if not await self._admit(email, request, organizer)
         ]
 
-    async def _combine(self, envelope: Envelope, mailboxes: Sequence[str]) -> None:
+    async def _mark_as_combined(self, envelope: Envelope, mailboxes: Sequence[str]) -> None:
         """Mark each person in the command as `combined` if their mailbox is in `mailboxes`.
 
         If a store fails, the command stays unchanged and the usual mails are sent.
@@ -232,12 +234,14 @@ class MailLimit:
         assert isinstance(command, Register | Transfer | ChangeAnswers)
         try:
             command = replace(
-                command, box=await self._marked(envelope, command.person, command.box, mailboxes)
+                command, box=await self._mark_payload(envelope, command.person, command.box, mailboxes)
             )
             if isinstance(command, Register) and command.guests:
                 guests = [
                     guest
-                    and Guest(guest.person, await self._marked(envelope, guest.person, guest.box, mailboxes))
+                    and Guest(
+                        guest.person, await self._mark_payload(envelope, guest.person, guest.box, mailboxes)
+                    )
                     for guest in command.guests
                 ]
                 command.guests = tuple(guests)
@@ -245,7 +249,7 @@ class MailLimit:
         except PortError as error:
             _log.warning("mails_not_counted", error=str(error))
 
-    async def _marked(
+    async def _mark_payload(
         self, envelope: Envelope, person_hash: str, box: EncryptedPayload, mailboxes: Sequence[str]
     ) -> EncryptedPayload:
         """Return the payload re-encrypted with the `combined` mark, if the person's mailbox is listed.
@@ -282,7 +286,7 @@ class MailLimit:
         """
         mailbox = self._withheld.mailbox(email)
         try:
-            if request.allowance is Allowance.TICKETS and await self._is_first_here(mailbox, request):
+            if request.allowance is Allowance.TICKETS and await self._is_first_in_process(mailbox, request):
                 return True
             if await self._count(mailbox, request):
                 return True
@@ -291,7 +295,7 @@ class MailLimit:
             _log.warning("mails_not_counted", error=str(error))
             return True
 
-    async def _is_first_here(self, mailbox: str, request: MailRequest) -> bool:
+    async def _is_first_in_process(self, mailbox: str, request: MailRequest) -> bool:
         """Return whether this is the mailbox's first ticket mail of the day in this process.
 
         The first request stays in memory until a second arrives, so that a rush needs no reads or writes.
@@ -302,11 +306,11 @@ class MailLimit:
                 return False
             if request.is_repeated_in([seen.unstored]):
                 return True
-            self._seen[mailbox] = _Seen(seen.at_ms, None)
+            self._seen[mailbox] = _FirstTicketMail(seen.at_ms, None)
             if await self._still_counts(seen.unstored, request.at_ms):
                 await self._count(mailbox, seen.unstored)
                 return False
-        self._seen[mailbox] = _Seen(request.at_ms, request)
+        self._seen[mailbox] = _FirstTicketMail(request.at_ms, request)
         if len(self._seen) > limits.MAILBOXES_REMEMBERED_MAX:
             self._seen.popitem(last=False)
         return True
@@ -318,9 +322,9 @@ class MailLimit:
             counted = [other for other in (record.value if record else ()) if other.at_ms > since_ms]
             if request.is_repeated_in(counted):
                 return True
-            if not request.fits_beside(counted):
+            if not request.is_within_quota(counted):
                 counted = [other for other in counted if await self._still_counts(other, now_ms)]
-                if not request.fits_beside(counted):
+                if not request.is_within_quota(counted):
                     return False
             expires_ms = now_ms + limits.MAIL_LIMIT_WINDOW_MS
             if await self._records.put(

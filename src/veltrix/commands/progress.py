@@ -92,7 +92,7 @@ class PartitionProgress:
             offsets.popleft()
         return len(offsets)
 
-    def appended(self, offset: int, newcomer_to: str = "") -> None:
+    def record_append(self, offset: int, newcomer_to: str = "") -> None:
         """Record an append at `offset`. For a new registration, `newcomer_to` is its event id."""
         if offset >= self.end_offset:
             self.end_offset = offset + 1
@@ -102,10 +102,10 @@ class PartitionProgress:
                 offsets = self._by_event[newcomer_to] = deque()
             offsets.append(offset)
 
-    def adopted(self, rules_version: int) -> None:
+    def record_rules_version(self, rules_version: int) -> None:
         self.rules_version = max(self.rules_version, rules_version)
 
-    def decided(self, next_offset: int) -> bool:
+    def record_decided(self, next_offset: int) -> bool:
         """Record that all commands before `next_offset` are decided. Return whether that is progress."""
         if next_offset <= self.next_offset:
             return False

@@ -45,7 +45,7 @@ def shades_of(colour: str) -> Shades:
     original = _rgb(colour)
     light = _readable(original, _BLACK, _LIGHT_PAPER)
     dark = _readable(original, _WHITE, _DARK_PAPER)
-    return Shades(_text(light), _text(_WHITE), _text(dark), _text(_DARK_INK))
+    return Shades(_hex(light), _hex(_WHITE), _hex(dark), _hex(_DARK_INK))
 
 
 def contrast(first: str, second: str) -> float:
@@ -86,5 +86,5 @@ def _rgb(colour: str) -> RGB:
     return int(colour[1:3], 16), int(colour[3:5], 16), int(colour[5:7], 16)
 
 
-def _text(colour: RGB) -> str:
+def _hex(colour: RGB) -> str:
     return "#{:02x}{:02x}{:02x}".format(*colour)

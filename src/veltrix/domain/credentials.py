@@ -27,7 +27,7 @@ OFFER_PREFIX: Final = "o1"
 PREVIEW_PREFIX: Final = "p1"
 _BLOCK_BYTES: Final = 64
 TICKET_PREFIX: Final = "T1"
-_SEAT_LETTERS: Final = 7
+_TICKET_NUMBER_CHARS: Final = 7
 RECEIPT_PREFIX: Final = "d1"
 CHOICE_PREFIX: Final = "u1"
 BOUNCE_PREFIX: Final = "b1"
@@ -332,10 +332,10 @@ class Signer:
         """Return the ticket number in a ticket code or its first half; None if the text is neither."""
         code = "".join(text.split()).upper()
         payload = code[len(TICKET_PREFIX) :]
-        if not code.startswith(TICKET_PREFIX) or len(payload) < _SEAT_LETTERS or not payload.isalnum():
+        if not code.startswith(TICKET_PREFIX) or len(payload) < _TICKET_NUMBER_CHARS or not payload.isalnum():
             return None
         try:
-            return int.from_bytes(base64.b32decode(payload[:_SEAT_LETTERS] + "=")[:4], "big")
+            return int.from_bytes(base64.b32decode(payload[:_TICKET_NUMBER_CHARS] + "=")[:4], "big")
         except ValueError:
             return None
 

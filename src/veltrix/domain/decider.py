@@ -141,7 +141,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         envelope = _as_read_by(rules_version, envelope)
     now_ms = log_time(state.log_time_ms, append_ms, envelope.stamp_ms)
     if (before := state.decided.get(envelope.id)) is not None:
-        decision = _repeated(state, envelope, offset, now_ms, before)
+        decision = _duplicate_decision(state, envelope, offset, now_ms, before)
         _advance(state, offset, now_ms)
         return Judgement(decision, [])
     if rules is None or step is None:
@@ -313,7 +313,7 @@ def _first_decision(
     )
 
 
-def _repeated(
+def _duplicate_decision(
     state: PartitionState, envelope: Envelope, offset: int, now_ms: int, before: Decision
 ) -> Decision:
     """Build the decision for a command id that was already decided as `before`."""

@@ -45,7 +45,7 @@ class Lapses:
         if item.addon:
             ticket = next(other for other in order.seats if other.number == item.addon.ticket)
             return until_ms if item.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
-        ticket_type = self._spec.category(item.category)
+        ticket_type = self._spec.ticket_type(item.category)
         if item.slot or ticket_type is None or ticket_type.valid_days != ():
             return until_ms
         appointments_ms = (

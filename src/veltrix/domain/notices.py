@@ -671,7 +671,9 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     ):
         ticket_numbers.update(ticket.number for ticket in registration.seats if ticket.part_of == fact.seat)
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
-        ticket_numbers.update(dict(registration.spots().items() - fact.previous.spots().items()))
+        ticket_numbers.update(
+            dict(registration.reserved_seats().items() - fact.previous.reserved_seats().items())
+        )
     for attendee_ticket in registration.seats:
         if attendee_ticket.box is None or (is_brief_hold and attendee_ticket.person is not UNSET):
             continue

@@ -27,7 +27,7 @@ _MONTHS: Final = 12
 
 
 def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
-    ticket_type = spec.category(ticket.category)
+    ticket_type = spec.ticket_type(ticket.category)
     return None if ticket_type is None or ticket.addon is not UNSET else ticket_type.card
 
 

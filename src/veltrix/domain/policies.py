@@ -115,7 +115,7 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     if slot and (slot.is_closed or not all_day):
         return slot_offered_until_ms(slot, channel)
     slot_day = spec.day(slot.row.day) if slot else None
-    days = [slot_day] if slot_day else ticket_type_days(spec, spec.category(key))
+    days = [slot_day] if slot_day else ticket_type_days(spec, spec.ticket_type(key))
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
         return UNLIMITED_MS  # staff may issue tickets valid only for a separate check-in list
     ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]

@@ -19,7 +19,7 @@ from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.money.transfer_calendar import transfer_due_ms
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.slots.spanning import outer_slots, spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot, outer_slots
 from veltrix.domain.slots.timetable import is_night, item_date, item_period, item_start
 
 
@@ -54,7 +54,7 @@ def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int
         for day in spec.days
     )
     programme = tuple(_shifted_item(spec, after, item, shift) for item in spec.programme)
-    return spanning(_with_shifted_windows(replace(after, programme=programme), shift, now_ms))
+    return extended_to_last_slot(_with_shifted_windows(replace(after, programme=programme), shift, now_ms))
 
 
 def _shifted_item(

@@ -205,7 +205,7 @@ class EventState:
                 and ticket_type.window is None
                 and ticket_type.addon_to is None
                 and ticket_type.admits == 1
-                for ticket_type in map(spec.category, categories)
+                for ticket_type in map(spec.ticket_type, categories)
             )
             offered = self._always_offered[categories] = offered and not spec.has_day_tickets
         return offered
@@ -333,7 +333,7 @@ def need_of(spec: EventSpec, kinds: tuple[str, ...]) -> Need:
     """How many seats of each pool tickets of these kinds need."""
     counts: dict[str, int] = {}
     for key, slot in map(split_seat_kind, kinds):
-        ticket_type = spec.category(key)
+        ticket_type = spec.ticket_type(key)
         assert ticket_type is not None, f"a decided seat names category {key!r}, which must exist"
         for pool in (*ticket_type.pools, slot) if slot else ticket_type.pools:
             counts[pool] = counts.get(pool, 0) + 1
@@ -421,8 +421,8 @@ def put_registration(event: EventState, new: Registration) -> None:
     if event.lapses.are_possible:
         event.lapses.watch(new, event.waiting.parties)
     if event.occupancy is not None:
-        event.occupancy.release(old.spots().values() if old else ())
-        event.occupancy.take(new.spots().values())
+        event.occupancy.release(old.reserved_seats().values() if old else ())
+        event.occupancy.take(new.reserved_seats().values())
     if new.entry is not UNSET:
         _put_entry(event, old, new)
     owners = event.seat_owners

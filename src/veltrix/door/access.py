@@ -25,7 +25,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import KEY
-from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.door.rights import DoorRights
 from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.ports.access import ApiKey, Scope
@@ -286,7 +286,7 @@ class DoorAccess:
             raise Problem("unknown_event")
         later_ms = instant_ms(dates[-1].starts, event.spec.time_zone) - event.spec.starts_ms() if dates else 0
         until_ms = _validated_expiry_ms(
-            body, cached_event, now_ms, spanning(event.spec).ends_ms() + max(later_ms, 0)
+            body, cached_event, now_ms, extended_to_last_slot(event.spec).ends_ms() + max(later_ms, 0)
         )
         existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
@@ -374,7 +374,7 @@ class DoorAccess:
 
     async def _following_expiry_ms(self, link: Record[DoorLink], event: Event) -> int:
         """Return a link's expiry by its event's current time. Dates added to a series later do not count."""
-        spec = spanning(event.spec)
+        spec = extended_to_last_slot(event.spec)
         ends_ms = [
             instant_ms(date.starts, spec.time_zone) + spec.ends_ms() - spec.starts_ms()
             for date in await self.dates_of(event.organizer, link.value.series)

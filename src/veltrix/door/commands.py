@@ -72,7 +72,7 @@ class DoorCommands:
 
     submitter: CommandSubmitter
     request: HttpRequest
-    entry: CachedEvent
+    cached_event: CachedEvent
     route: str
     scan_id: str
     body: object = None
@@ -83,14 +83,14 @@ class DoorCommands:
         return json_response(result, headers=[REPLAYED] if self.is_replayed else [])
 
     def command_id(self, step: str) -> str:
-        event = self.entry.event
+        event = self.cached_event.event
         return command_id((event.organizer, self.route, event.id, step, self.scan_id))
 
     async def device(self) -> str | UnsetType:
         """Return the caller's id to record as the cashier, or `UNSET` if the rules version cannot store
         it.
         """
-        is_recorded = await self.submitter.gateway.has_rules(self.entry.partition, Since.BOX_OFFICE)
+        is_recorded = await self.submitter.gateway.has_rules(self.cached_event.partition, Since.BOX_OFFICE)
         return self.request.organizer_key.id if is_recorded else UNSET
 
     async def submit(self, step: str, command: Command, content: bytes = b"") -> DecidedCommand:
@@ -101,14 +101,14 @@ class DoorCommands:
         submitter, gateway = self.submitter, self.submitter.gateway
         envelope = submitter.envelope(
             submitter.request(self.request, self.route),
-            self.entry,
+            self.cached_event,
             command,
             content or fingerprint_content((self.route, step), self.body),
             self.command_id(step),
         )
         try:
             decided = await gateway.append_and_wait(
-                envelope, self.entry.partition, gateway.wait_default_s, self.request.trace
+                envelope, self.cached_event.partition, gateway.wait_default_s, self.request.trace
             )
         except Problem as problem:
             if problem.code == "key_reused":
@@ -126,11 +126,17 @@ class DoorCommands:
 
         Without an address, each sale counts as a distinct person.
         """
-        event, spec, register_id = self.entry.event, self.entry.event.spec, self.command_id("register")
+        event, spec, register_id = (
+            self.cached_event.event,
+            self.cached_event.event.spec,
+            self.command_id("register"),
+        )
         language = language_of(spec.title.default)
         name = name.strip() or texts(language, "documents")["door"]["nameless"]
         person = Person(name, cleaned_email(email) if email else "", language)
-        person_hash = self.entry.hashes.person(email_spellings("/email", email)[0] if email else register_id)
+        person_hash = self.cached_event.hashes.person(
+            email_spellings("/email", email)[0] if email else register_id
+        )
         key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
@@ -153,7 +159,7 @@ class DoorCommands:
         if registration.status is RegistrationStatus.WAITLISTED:
             await self.submit("leave", Cancel(registration.id))
             raise Problem(Refusal.FULL.value)
-        due_minor = statement_of(self.entry.event, registration).due_minor
+        due_minor = statement_of(self.cached_event.event, registration).due_minor
         if paid_by and due_minor and registration.payment is not UNSET:
             payment = RecordPayment(
                 registration.id, registration.person, due_minor, source=paid_by, device=await self.device()

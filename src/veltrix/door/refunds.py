@@ -78,11 +78,11 @@ class DoorRefundOperations:
         ),
     )
     async def refund(
-        self, request: HttpRequest, body: DoorRefundIn, entry: CachedEvent
+        self, request: HttpRequest, body: DoorRefundIn, cached_event: CachedEvent
     ) -> JsonResponse[DoorRefundOut]:
-        event = entry.event
+        event = cached_event.event
         request.is_dry_run = body.dry_run
-        await self._submitter.gateway.require_rules(entry.partition, Since.BOX_OFFICE)
+        await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
         rights = await self._access.rights(request.organizer_key)
         if not rights.may_refund:
             raise Problem("forbidden", params={"scope": "may_refund"})
@@ -96,7 +96,9 @@ class DoorRefundOperations:
         )
         if is_valid and any(member.checked_in_ms is not None for member in group):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
-        commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, ticket.number)
+        commands = DoorCommands(
+            self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, ticket.number
+        )
         already_refunded = await self._already_refunded(commands)
         paid_at_door = _refundable(
             _preview_cancellation(event, registration, numbers) if is_valid else registration, numbers
@@ -104,7 +106,7 @@ class DoorRefundOperations:
         if not (paid_at_door or already_refunded or await self._kept_whole_price(commands, numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         applies_refund_terms = await self._submitter.gateway.has_rules(
-            entry.partition, Fix.DOOR_KEEPS_FEES.since
+            cached_event.partition, Fix.DOOR_KEEPS_FEES.since
         )
         returned_ms = self._clock.now_ms() if applies_refund_terms else None
         amounts = _refundable(
@@ -143,7 +145,9 @@ class DoorRefundOperations:
             or not (after := numbered.fact.registration)
         ):
             return False
-        return statement_of(commands.entry.event, after).paid_minor > 0 and not _refundable(after, numbers)
+        return statement_of(commands.cached_event.event, after).paid_minor > 0 and not _refundable(
+            after, numbers
+        )
 
     async def _already_refunded(self, commands: DoorCommands) -> Counter[MoneySource]:
         """What earlier attempts of this request have refunded."""

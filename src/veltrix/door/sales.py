@@ -89,9 +89,9 @@ class DoorSaleOperations:
         problems=(*SALE_PROBLEMS, Refusal.ADDON_NOT_ALLOWED, Refusal.PRICE_REFUSED, Refusal.SPOT_NOT_OFFERED),
     )
     async def sell(
-        self, request: HttpRequest, body: DoorSaleIn, entry: CachedEvent
+        self, request: HttpRequest, body: DoorSaleIn, cached_event: CachedEvent
     ) -> JsonResponse[DoorSaleOut]:
-        spec = entry.event.spec
+        spec = cached_event.event.spec
         if faults := [
             *buyer_faults(body.scan_id, body.name, body.email, self._settings),
             *list_faults("/check_in_list", spec, body.check_in_list),
@@ -102,8 +102,8 @@ class DoorSaleOperations:
         if source and source not in offered_sources(spec):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         if source is MoneySource.TERMINAL:
-            await self._submitter.gateway.require_rules(entry.partition, Since.BOX_OFFICE)
-        commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, body)
+            await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
+        commands = DoorCommands(self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._order(commands, body, source), source)
         for index in [
             index for index, ticket in enumerate(registration.seats) if body.check_in and ticket.admits
@@ -111,7 +111,7 @@ class DoorSaleOperations:
             with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
                 scanned = await commands.check_in(registration, index, body.check_in_list)
                 registration = registration_after(scanned) or registration
-        return commands.respond(await self._sale_out(request, entry, registration))
+        return commands.respond(await self._sale_out(request, cached_event, registration))
 
     @Operation(
         "GET",
@@ -125,8 +125,8 @@ class DoorSaleOperations:
         returns="The sale",
         problems=("unknown_event", "unknown_registration"),
     )
-    async def read(self, request: HttpRequest, entry: CachedEvent, sale: str) -> DoorSaleOut:
-        return await self._sale_out(request, entry, await self._find(entry, sale))
+    async def read(self, request: HttpRequest, cached_event: CachedEvent, sale: str) -> DoorSaleOut:
+        return await self._sale_out(request, cached_event, await self._find(cached_event, sale))
 
     @Operation(
         "POST",
@@ -149,24 +149,28 @@ class DoorSaleOperations:
         ),
     )
     async def undo(
-        self, request: HttpRequest, body: DoorUndoIn, entry: CachedEvent, sale: str
+        self, request: HttpRequest, body: DoorUndoIn, cached_event: CachedEvent, sale: str
     ) -> JsonResponse[DoorSaleOut]:
         if faults := list(check_line("/scan_id", body.scan_id)):
             raise invalid_body(*faults)
-        registration = await self._find(entry, sale)
-        held_minor = statement_of(entry.event, registration).paid_minor
+        registration = await self._find(cached_event, sale)
+        held_minor = statement_of(cached_event.event, registration).paid_minor
         paid_minor = held_minor if body.paid_minor is None else body.paid_minor
         # The rules refuse to reverse more than is held, and recognize a retry.
-        if paid_minor < held_minor or not (await self._rights(request, entry, registration)).may_undo:
+        if paid_minor < held_minor or not (await self._rights(request, cached_event, registration)).may_undo:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         content = sale, body.paid_minor
-        commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}/undo", body.scan_id, content)
+        commands = DoorCommands(
+            self._submitter, request, cached_event, f"POST {_PATH}/undo", body.scan_id, content
+        )
         await commands.undo(registration, paid_minor)
-        return commands.respond(await self._sale_out(request, entry, await self._find(entry, sale)))
+        return commands.respond(
+            await self._sale_out(request, cached_event, await self._find(cached_event, sale))
+        )
 
     async def _order(self, commands: DoorCommands, body: DoorSaleIn, source: MoneySource | None) -> Register:
         """Build the sale's `Register` command, using the next price step where one is sold out."""
-        event = commands.entry.event
+        event = commands.cached_event.event
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         requested = with_whole_groups(event.spec, body.seats)

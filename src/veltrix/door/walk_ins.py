@@ -153,7 +153,7 @@ class WalkInOperations:
         current = await self._queries.registration(registration.id) or registration
         cash_minor = sum(
             line.held_minor
-            for line in statement_of(commands.entry.event, current).payments
+            for line in statement_of(commands.cached_event.event, current).payments
             if line.payment.source is MoneySource.AT_DOOR
         )
         scan = await commands.check_in(registration, 0, None, undo=True)

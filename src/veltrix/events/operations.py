@@ -37,7 +37,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import with_following_slots
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
-from veltrix.domain.slots.spanning import spanning, with_kept_slots
+from veltrix.domain.slots.spanning import extended_to_last_slot, with_kept_slots
 from veltrix.domain.validation.event import (
     check_booked_slots,
     check_change,
@@ -450,7 +450,7 @@ class EventOperations:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]
         if faults:
             raise invalid_body(*faults)
-        spec = await self._with_consequences(view, spec) if published else spec
+        spec = await self._adjust_slots_and_links(view, spec) if published else spec
         note = (
             sanitize_line(" ".join((merged_body.change_note or "").split()))
             if "change_note" in patch
@@ -585,13 +585,13 @@ class EventOperations:
             view.event if full else view.event.for_strangers(), url, view.code_uses, full=full, hashes=hashes
         )
 
-    async def _with_consequences(self, view: EventView, spec: EventSpec) -> EventSpec:
+    async def _adjust_slots_and_links(self, view: EventView, spec: EventSpec) -> EventSpec:
         """Adjust slots and helper links to the event's new times, keeping the numbers of booked slots."""
         old = view.event.spec
         if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
             adjusted = with_following_slots(old, with_kept_slots(old, spec))
             spec = spec if check_spec(adjusted) else adjusted
-        if (ends_ms := spanning(spec).ends_ms()) != old.ends_ms():
+        if (ends_ms := extended_to_last_slot(spec).ends_ms()) != old.ends_ms():
             await self._helper_links.keep_links(view.event, ends_ms)
         return spec
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from veltrix.domain.events.change_aspects import ChangeAspect
 from veltrix.domain.events.event import Change, EventSpec
-from veltrix.domain.mail.announcements import OwnMove, reveals_join_url
+from veltrix.domain.mail.announcements import ScheduleMove, reveals_join_url
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
@@ -34,7 +34,7 @@ NO_CHANGE: Final = ChangeText()
 
 
 def change_text(
-    changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Formatter, own: Sequence[OwnMove] = ()
+    changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Formatter, own: Sequence[ScheduleMove] = ()
 ) -> ChangeText:
     """Describe the changes that led to `spec`.
 
@@ -57,7 +57,7 @@ def change_text(
     return ChangeText(_joined(headlines), instead, _joined(notes, " "), has_new_place)
 
 
-def _main_move(own: Sequence[OwnMove], change: Change, spec: EventSpec) -> OwnMove | None:
+def _main_move(own: Sequence[ScheduleMove], change: Change, spec: EventSpec) -> ScheduleMove | None:
     """Return the reader's rescheduled day or slot to show in the headline, if any.
 
     An add-on's slot qualifies only if the event consists entirely of slots.
@@ -70,7 +70,7 @@ def _main_move(own: Sequence[OwnMove], change: Change, spec: EventSpec) -> OwnMo
     return None
 
 
-def slot_move_lines(own: Sequence[OwnMove], spec: EventSpec, fmt: Formatter) -> list[str]:
+def slot_move_lines(own: Sequence[ScheduleMove], spec: EventSpec, fmt: Formatter) -> list[str]:
     """Describe each moved slot, as in "Maths (17:00 to 17:10) · Instead of Wed 20 Jan, 16:00"."""
     instead = texts(fmt.language, "pages")["announcement"]["instead"]
     return [

@@ -40,7 +40,7 @@ def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = 
     programme item if the type offers several.
     """
     key, slot_key = split_seat_kind(kind)
-    ticket_type, slot = spec.category(key), find_slot(spec, slot_key)
+    ticket_type, slot = spec.ticket_type(key), find_slot(spec, slot_key)
     if ticket_type is None:
         return key
     title = (slot.title if slot and ticket_type.addon_to is not None else ticket_type.title).best(

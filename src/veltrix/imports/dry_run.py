@@ -52,7 +52,7 @@ class DryRun:
     ) -> None:
         self._queries = queries
         self._clock = clock
-        self._entry = cached_event
+        self._cached_event = cached_event
         self._state = state
         self._event = event
 
@@ -94,7 +94,7 @@ class DryRun:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._load_person(row.person)
-        event, now_ms = self._entry.event, self._clock.now_ms()
+        event, now_ms = self._cached_event.event, self._clock.now_ms()
         request = replace(request, seats=with_whole_groups(event.spec, request.seats))
         type_keys = tuple(ticket.category for ticket in request.seats)
         body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, None, Source.IMPORT)

@@ -76,7 +76,7 @@ class DuplicateFinder:
     ) -> None:
         self._ports = ports
         self._gateway = gateway
-        self._entry = cached_event
+        self._cached_event = cached_event
         self._rows_by_person: dict[str, list[RowIdentity]] = defaultdict(list)
         for row in rows:
             self._rows_by_person[row.person].append(row)
@@ -87,7 +87,7 @@ class DuplicateFinder:
 
         Raises `Problem` on timeout.
         """
-        partition = self._entry.partition
+        partition = self._cached_event.partition
         _, end_offset = await self._ports.log.bounds(partition)
         until_s = self._ports.clock.monotonic_s() + self._gateway.wait_default_s
         while True:
@@ -116,7 +116,9 @@ class DuplicateFinder:
             return None
         registration = await self._ports.queries.registration(registration_id)
         return (
-            registration if registration is not None and registration.event == self._entry.event.id else None
+            registration
+            if registration is not None and registration.event == self._cached_event.event.id
+            else None
         )
 
     def close(self) -> None:
@@ -148,7 +150,7 @@ class DuplicateFinder:
 
     async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
         """The person's registrations, active ones first. Expired holds do not count."""
-        queries, event = self._ports.queries, self._entry.event.id
+        queries, event = self._ports.queries, self._cached_event.event.id
         facts = [
             (decision.command, fact.fact.registration)
             async for decision, fact in history_of(queries, event, person)

@@ -259,7 +259,7 @@ class ImportJobs:
             raise invalid_body(*faults)
         # Release 0.7.0 could not read a job with these params.
         newer = [name for name in ("tickets", "arrangement") if getattr(body, name) is not UNSET]
-        if newer and not await self._is_upgraded(event):
+        if newer and not await self._supports_arrangements(event):
             raise invalid_body(*(FieldFault(f"/{name}", "needs_upgrade") for name in newer))
         if body.statuses is not UNSET and not await self._may_map_statuses(event):
             raise invalid_body(FieldFault("/statuses", "needs_upgrade"))
@@ -314,7 +314,7 @@ class ImportJobs:
             await self._event_cache.latest(context.event),
             f"/v1/events/{context.event}/imports",
         )
-        call = self._requests.build_call(context, "POST", path, b"", {"accept-language": job.language})
+        call = self._requests.build_request(context, "POST", path, b"", {"accept-language": job.language})
         request = RequestIdentity(IMPORT_ROUTE, job.by, context.id, False, Actor.ORGANIZER)
         options = ImportOptions(
             not job.begun,
@@ -381,7 +381,7 @@ class ImportJobs:
             raise Problem("unknown_file")
         return record.value
 
-    async def _is_upgraded(self, event: Event) -> bool:
+    async def _supports_arrangements(self, event: Event) -> bool:
         return await self._importer.may_arrange(await self._event_cache.find(event.id))
 
     async def _may_map_statuses(self, event: Event) -> bool:
@@ -389,7 +389,9 @@ class ImportJobs:
 
     async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
         has_prices = any(ticket_type.price_minor for ticket_type in event.spec.categories)
-        may_arrange = (has_prices or event.spec.holds is not None) and await self._is_upgraded(event)
+        may_arrange = (has_prices or event.spec.holds is not None) and await self._supports_arrangements(
+            event
+        )
         if not await self._may_map_statuses(event):
             for column in overview.columns:
                 column.statuses = {}

@@ -140,8 +140,8 @@ def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
 class ImportSpec(NamedTuple):
     """What to import into which event, and the request that started the import."""
 
-    call: HttpRequest
-    entry: CachedEvent
+    http_request: HttpRequest
+    cached_event: CachedEvent
     request: RequestIdentity
     rows: ImportList
     options: ImportOptions
@@ -210,8 +210,8 @@ class ImportRun:
         self._locks = locks
         self._state = state
         self._intake = intake
-        self._call = http_request
-        self._entry = cached_event
+        self._http_request = http_request
+        self._cached_event = cached_event
         self._request = request
         self._file = import_list
         self._options = options
@@ -227,8 +227,8 @@ class ImportRun:
         """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
         self._seat_planner: SeatPlanner | None = None
-        self._may_arrange = False
-        self._may_deduct = False
+        self._supports_arrangements = False
+        self._supports_partial_payments = False
         self._public_path = PublicPath(settings.current.base_url).path
 
     async def report(self) -> AsyncGenerator[bytes, None]:
@@ -237,13 +237,13 @@ class ImportRun:
         Imports of one event are serialized by a lock, because each must see the registrations of the previous
         one.
         """
-        summary, event = Summary(len(self._file.rows)), self._entry.event
+        summary, event = Summary(len(self._file.rows)), self._cached_event.event
         async with self._locks.hold(event.organizer, f"import {event.id}") as lock:
             rows = await self._validate_rows()
             duplicates = DuplicateFinder(
                 self._ports,
                 self._submitter.gateway,
-                self._entry,
+                self._cached_event,
                 [row.identity for row in rows if row.identity is not None],
             )
             try:
@@ -270,7 +270,7 @@ class ImportRun:
             if row.left_out is not None:
                 continue
             try:
-                checked.body, spec = row.body(), self._entry.event.spec
+                checked.body, spec = row.body(), self._cached_event.event.spec
                 for ticket in checked.body.seats if row.registration else ():  # an export lists each person
                     ticket.joins_group = seat_count(spec, ticket.category) > 1 or UNSET
                 body = sanitize_body(row.body())  # a copy, because the fingerprint is made of the original
@@ -283,10 +283,10 @@ class ImportRun:
                     incomplete=self._options.incomplete,
                 )
                 checked.identity = RowIdentity(
-                    self._entry.hashes.person(email),
+                    self._cached_event.hashes.person(email),
                     name_key(body.contact.name),
                     tuple(sorted(ticket.category for ticket in with_whole_groups(spec, checked.body.seats))),
-                    self._submitter.command_id(self._request_of(row), self._entry),
+                    self._submitter.command_id(self._request_of(row), self._cached_event),
                     str(body.metadata.get(ORDER_KEY, "")),
                 )
                 checked.warnings = row.warnings + self._missing_answers(body, checked.version)
@@ -306,9 +306,11 @@ class ImportRun:
 
     def _arrangement(self, row: ImportRow, body: RegisterBody) -> Arrangement | UnsetType:
         """The row's arrangement, unless its tickets are free and confirmed anyway."""
-        spec = self._entry.event.spec
+        spec = self._cached_event.event.spec
         ticket_types = (
-            spec.category(key) for ticket in body.seats for key in (ticket.category, *(ticket.addons or ()))
+            spec.ticket_type(key)
+            for ticket in body.seats
+            for key in (ticket.category, *(ticket.addons or ()))
         )
         needs_payment_or_hold = spec.holds is not None or any(
             ticket_type and ticket_type.price_minor for ticket_type in ticket_types
@@ -326,9 +328,9 @@ class ImportRun:
 
     def _missing_slots(self, body: RegisterBody) -> list[FieldFault]:
         """A warning if a ticket needs a time slot, and its row names none."""
-        spec = self._entry.event.spec
+        spec = self._cached_event.event.spec
         for index, ticket in enumerate(body.seats):
-            if ticket.slot or (ticket_type := spec.category(ticket.category)) is None:
+            if ticket.slot or (ticket_type := spec.ticket_type(ticket.category)) is None:
                 continue
             if sum(row.count for row in spec.slot_rows if ticket_type.key in row.categories) > 1:
                 return [FieldFault(f"/seats/{index}/slot", "slot_assigned")]
@@ -342,7 +344,9 @@ class ImportRun:
         if not seats:
             return []
         return [
-            FieldFault("/spot", "spot_replaced", {"given": reserved_seats_label(seats, self._call.language)})
+            FieldFault(
+                "/spot", "spot_replaced", {"given": reserved_seats_label(seats, self._http_request.language)}
+            )
         ]
 
     def _request_of(self, row: ImportRow) -> RequestIdentity:
@@ -391,11 +395,13 @@ class ImportRun:
         """Wait until earlier registrations are visible. Returns a problem if that fails."""
         try:
             await duplicates.wait_until_decided()
-            self._may_arrange = await self._submitter.gateway.has_journal(self._entry.partition)
-            self._may_deduct = await self._submitter.gateway.has_rules(
-                self._entry.partition, Since.GUEST_LIST_IMPORTS
+            self._supports_arrangements = await self._submitter.gateway.has_journal(
+                self._cached_event.partition
             )
-            event = self._entry.event
+            self._supports_partial_payments = await self._submitter.gateway.has_rules(
+                self._cached_event.partition, Since.GUEST_LIST_IMPORTS
+            )
+            event = self._cached_event.event
             requested_seats = [
                 ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot
             ]
@@ -403,7 +409,7 @@ class ImportRun:
                 taken = await self._ports.queries.taken_seats(event.id)
                 self._seat_planner = SeatPlanner(event.spec, hall, [*taken, *requested_seats])
             if self._options.dry_run:
-                self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
+                self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._cached_event)
         except PortError as error:
             _log.warning("port_failed", route=self._request.route, error=str(error))
             return Problem("unavailable")
@@ -428,7 +434,7 @@ class ImportRun:
         return None, existing
 
     async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
-        row, http_request = checked_row.row, self._call
+        row, http_request = checked_row.row, self._http_request
         try:
             if row.left_out is not None:
                 report = self._refusal_report(row, None, [row.left_out])
@@ -440,7 +446,7 @@ class ImportRun:
                 raise checked_row.problem
             elif existing is not None:
                 report = self._duplicate_report(row, existing)
-            elif checked_row.arrangement is not UNSET and not self._may_arrange:
+            elif checked_row.arrangement is not UNSET and not self._supports_arrangements:
                 report = self._refusal_report(row, None, [FieldFault("/paid", "needs_upgrade")])
             elif self._dry_run is not None:
                 report = await self._simulate_row(self._dry_run, checked_row)
@@ -466,7 +472,7 @@ class ImportRun:
         if checked_row.warnings and report.result == "accepted":
             warnings = [
                 FieldFault(fault.field, "part_unrecorded", fault.params)
-                if fault.code == "rest_due" and not self._may_deduct
+                if fault.code == "rest_due" and not self._supports_partial_payments
                 else fault
                 for fault in checked_row.warnings
             ]
@@ -475,7 +481,7 @@ class ImportRun:
 
     async def _register_row(self, row: _ValidatedRow) -> RowReport:
         assert row.body is not None, "a row without a problem has a body"
-        http_request, cached_event = self._call, self._entry
+        http_request, cached_event = self._http_request, self._cached_event
         locale = (
             cached_event.event.spec.title.default
         )  # the request's language is the importer's, not the guests'
@@ -487,7 +493,7 @@ class ImportRun:
         envelope.body.arrangement = row.arrangement
         if self._seat_planner:
             self._seat_planner.add_wishes(envelope.body)
-        if row.row.amount_paid and self._may_deduct:
+        if row.row.amount_paid and self._supports_partial_payments:
             digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
             envelope.body.covered_minor = min(int(row.row.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR)
         outcome = await self._submit(envelope)
@@ -527,7 +533,10 @@ class ImportRun:
                 raise Problem("stopping")
             try:
                 return await self._submitter.gateway.append_and_wait(
-                    envelope, self._entry.partition, self._submitter.gateway.wait_default_s, self._call.trace
+                    envelope,
+                    self._cached_event.partition,
+                    self._submitter.gateway.wait_default_s,
+                    self._http_request.trace,
                 )
             except Problem as problem:
                 if problem.status != 503 or delay_s > _RETRY_MAX_S:
@@ -557,9 +566,13 @@ class ImportRun:
 
     def _unknown_ticket_type_report(self, row: ImportRow) -> RowReport:
         ticket_types = [
-            ticket_type for ticket_type in self._entry.event.spec.categories if ticket_type.addon_to is None
+            ticket_type
+            for ticket_type in self._cached_event.event.spec.categories
+            if ticket_type.addon_to is None
         ]
-        expected = ", ".join(ticket_type.title.best(self._call.language) for ticket_type in ticket_types)
+        expected = ", ".join(
+            ticket_type.title.best(self._http_request.language) for ticket_type in ticket_types
+        )
         return self._refusal_report(
             row,
             Refusal.UNKNOWN_CATEGORY,
@@ -571,7 +584,7 @@ class ImportRun:
 
     def _refusal_report(self, row: ImportRow, refusal: Refusal | None, faults: list[FieldFault]) -> RowReport:
         """Build the report for a row that is refused before any command is submitted."""
-        language = self._call.language
+        language = self._http_request.language
         return RowReport(
             row=row.number,
             result="refused",

@@ -29,7 +29,7 @@ class SeatPlanner:
         pool_by_ticket = {
             index: pool
             for index, key in enumerate(register.categories)
-            if not wishes[index] and (pool := self._occupancy.hall.pool_of(self._spec.category(key)))
+            if not wishes[index] and (pool := self._occupancy.hall.pool_of(self._spec.ticket_type(key)))
         }
         pools = list(pool_by_ticket.values())
         if pools and self._occupancy.has_room_for(pools):

@@ -62,16 +62,16 @@ class AddedTickets:
         "upgrade_in_progress",
     )
     async def add_ticket(
-        self, request: HttpRequest, body: TicketBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: TicketBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        command = replace(await self.command(subject, body.category), slot=body.slot)
-        return await self._registrations.submit_action(request, "seats", subject, command, body)
+        command = replace(await self.command(access, body.category), slot=body.slot)
+        return await self._registrations.submit_action(request, "seats", access, command, body)
 
     async def command(self, access: RegistrationAccess, category: str) -> AddTicket:
         """Build the `AddTicket` command. Raises `Problem` if the caller uses a link and has no invitation."""
         if access.link is None:
             return AddTicket(access.registration.id, category)
-        allowance = await self._invitations.allowance(access.entry.event, access.registration)
+        allowance = await self._invitations.allowance(access.cached_event.event, access.registration)
         if allowance is None:
             raise Problem("organizers_only")
         check_access_code(access, category)

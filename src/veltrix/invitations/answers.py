@@ -33,7 +33,7 @@ _ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED, RegistrationStatus.E
 class OpenedInvitation(NamedTuple):
     """An invitation loaded through its link, with its event and its current answer."""
 
-    entry: CachedEvent
+    cached_event: CachedEvent
     """The cached event."""
     view: EventView
     link: str
@@ -174,7 +174,7 @@ class InvitationAnswers:
         elif opened.answer is InvitationAnswer.YES:
             raise Problem(Refusal.INVITATION_USED.value)
         elif opened.answer is InvitationAnswer.NONE:
-            event, number, now_ms = opened.entry.event, opened.invitation.number, self._clock.now_ms()
+            event, number, now_ms = opened.cached_event.event, opened.invitation.number, self._clock.now_ms()
 
             def mark(block: Block) -> None:
                 if (invitation := block.get(number)) is not None:
@@ -200,7 +200,7 @@ class InvitationAnswers:
     async def _cancel(
         self, request: HttpRequest, opened: OpenedInvitation, registration: Registration
     ) -> None:
-        cached_event, submitter = opened.entry, self._submitter
+        cached_event, submitter = opened.cached_event, self._submitter
         key = f"{registration.id} version {registration.version} of {cached_event.event.version}"
         identity = RequestIdentity("POST /i/{invitation} no", opened.link, key, False, Actor.REGISTRANT)
         envelope = submitter.envelope(

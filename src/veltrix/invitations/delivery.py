@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from veltrix.invitations.schemas import InvitationDelivery
 from veltrix.ports.notification.admin_actions import direct_mail_id
-from veltrix.ports.notification.notices import EMAIL, FAILED, UNSENT, Deliveries, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import EMAIL, FAILED, UNSENT, Deliveries, NoticeFilter, NoticeStatus
 from veltrix.records.invitations import Invitation
 
 
@@ -19,7 +19,7 @@ async def deliveries_of(
     contain the same link.
     """
     ids = {mail: direct_mail_id(mail, EMAIL) for invitation in invitations for mail in invitation.mails}
-    deliveries = await store.search(Wanted(ids=tuple(ids.values())), None, len(ids)) if ids else []
+    deliveries = await store.search(NoticeFilter(ids=tuple(ids.values())), None, len(ids)) if ids else []
     statuses = {delivery.notice.seq: delivery.shown_status for delivery in deliveries}
     return {
         invitation.number: _delivery(invitation, [statuses.get(mail) for mail in invitation.mails])

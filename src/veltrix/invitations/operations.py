@@ -87,7 +87,7 @@ class InvitationOperations:
     async def preview(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> InvitationPreview:
-        selection, cached_event = await _read_body(body), await self._inviting_event(request)
+        selection, cached_event = await _read_body(body), await self._load_invitable_event(request)
         recipients = await self._selector.select(key, cached_event, selection)
         return InvitationPreview(
             len(recipients.invitations),
@@ -114,7 +114,7 @@ class InvitationOperations:
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> Created[JobOut]:
         """Create invitations. The sending job is stored first, so that they are sent even after a crash."""
-        selection, cached_event = await _read_body(body), await self._inviting_event(request)
+        selection, cached_event = await _read_body(body), await self._load_invitable_event(request)
         event = cached_event.event
         async with self._locks.hold(event.organizer, f"invite-{event.id}") as lock:
             invitations = (await self._selector.select(key, cached_event, selection)).invitations
@@ -159,7 +159,7 @@ class InvitationOperations:
         problems=_INVITE_PROBLEMS,
     )
     async def remind(self, request: HttpRequest, key: ApiKey, _body: NoBody) -> Created[JobOut]:
-        event = (await self._inviting_event(request)).event
+        event = (await self._load_invitable_event(request)).event
         guests = await self._answers.guest_list(event.id)
         now_ms = self._clock.now_ms()
         params = SendingParams(1, await self._store.last_number(event.organizer, event.id), now_ms)
@@ -181,7 +181,7 @@ class InvitationOperations:
             key.organizer, self._jobs.id_of(key, self._job_kind, event, request.seed.hex())
         )
 
-    async def _inviting_event(self, request: HttpRequest) -> CachedEvent:
+    async def _load_invitable_event(self, request: HttpRequest) -> CachedEvent:
         """Load the request's event. Raises `Problem` if nobody could accept an invitation to it."""
         cached_event = await self._event_cache.latest(
             (await load_own_event(self._event_cache, request)).event.id

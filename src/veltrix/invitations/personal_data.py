@@ -29,7 +29,7 @@ class InvitationData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         if subject.email is None or subject.by_link:
             return
-        for cached_event in subject.searched or [presence.entry for presence in subject.presences]:
+        for cached_event in subject.searched or [presence.cached_event for presence in subject.presences]:
             event = cached_event.event
             async for invitation, message in self._find(cached_event, [subject.email]):
                 if all(exported_event.event != event.id for exported_event in export.events):
@@ -50,8 +50,8 @@ class InvitationData(PersonalDataStore):
     async def erase(self, subject: DataSubject) -> None:
         emails = [] if subject.email is None else [subject.email, *subject.earlier_emails]
         for presence in subject.presences:
-            async for invitation, _ in self._find(presence.entry, emails):
-                await self._removal.remove(presence.entry.event, invitation.number)
+            async for invitation, _ in self._find(presence.cached_event, emails):
+                await self._removal.remove(presence.cached_event.event, invitation.number)
 
     async def _find(
         self, cached_event: CachedEvent, emails: Collection[str]

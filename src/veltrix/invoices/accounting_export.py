@@ -21,7 +21,7 @@ from veltrix.domain.orders.registration import Invoice
 from veltrix.formatting.formats import language_of
 from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.invoices.accounting_workbook import sheets_of
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 from veltrix.invoices.monthly_report import ReportDocument
 from veltrix.invoices.operations import InvoiceOperations
 from veltrix.invoices.pdf import InvoiceRenderInput, render_pdfs
@@ -60,7 +60,7 @@ class AccountingExport:
         operations: InvoiceOperations,
         unmatched_payments: UnmatchedPaymentStore,
     ) -> None:
-        self._questions = unmatched_payments
+        self._unmatched_payments = unmatched_payments
         self._reader = reader
         self._jobs = jobs
         self._files = files
@@ -108,7 +108,7 @@ class AccountingExport:
         listed = report.open_invoices(language)[: limits.OPEN_INVOICES_LISTED]
         progress.open_invoices = [summary for _, summary in listed]
         progress.open_questions = (
-            await self._questions.count_of_month(context.organizer, params.month) or UNSET
+            await self._unmatched_payments.count_of_month(context.organizer, params.month) or UNSET
         )
         progress.missing_statements = [
             name for name, is_read in books.provider.statements.items() if not is_read
@@ -134,7 +134,9 @@ class AccountingExport:
             for batches in _batches(documents):
                 await context.give_way()
                 inputs_by_batch = [await _render_inputs(batch) for batch in batches]
-                brandings = await self._operations.looks(batches[0][0].event, chain(*inputs_by_batch))
+                brandings = await self._operations.load_brandings(
+                    batches[0][0].event, chain(*inputs_by_batch)
+                )
                 rendered = await asyncio.gather(
                     *(
                         render_pdfs(self._isolation, brandings, render_inputs, background=True)
@@ -154,7 +156,7 @@ async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRen
     render_inputs = []
     for document in documents:
         if document.texts is not None:
-            render_inputs.append(sheet_of(document.invoice, document.texts))
+            render_inputs.append(render_input_of(document.invoice, document.texts))
             await asyncio.sleep(0)
     return render_inputs
 

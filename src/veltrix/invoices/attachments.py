@@ -27,7 +27,7 @@ from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formatting.formats import amount, format_day
 from veltrix.invoices.branding import load_invoice_brandings
 from veltrix.invoices.content import InvoiceTexts, kind_of, lacks_address, read_texts
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 from veltrix.invoices.pdf import BrandingData, InvoiceRenderInput, render_pdfs
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.images import image_records, read_image
@@ -148,7 +148,7 @@ class InvoiceAttachments:
         for request, contents in zip(batch, all_texts, strict=True):
             for invoice, content in zip(request.registration.invoices or (), contents, strict=True):
                 if content is not None and invoice in request.invoices:
-                    documents.append((request, invoice, sheet_of(invoice, content)))
+                    documents.append((request, invoice, render_input_of(invoice, content)))
                     texts_by_name[invoice.name] = content
         inputs = [render_input for _, _, render_input in documents]
         brandings = await load_invoice_brandings(self._brandings, self._read_image, batch[0].event, inputs)

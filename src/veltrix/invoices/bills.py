@@ -56,7 +56,7 @@ _DATE_CHARS: Final = len("2031-03-18")
 class Bill:
     """The current charges and the issued documents of one order.
 
-    - `registration` is the billing registration, and `entry` is its cached event.
+    - `registration` is the billing registration, and `cached_event` is its cached event.
     - `documents` are the invoices and credit notes, and `invoice` is the open invoice.
     - `lines` and `paid_minor` are the current charges and the paid amount of all parts.
     - `has_journal` is false while the event's partition still runs the old rules.
@@ -68,11 +68,11 @@ class Bill:
         self.parts = parts
         self.all_parts = [parts.billing, *parts.others]
         self.has_journal = has_journal
-        self.registration, self.entry = parts.billing.registration, parts.billing.entry
+        self.registration, self.cached_event = parts.billing.registration, parts.billing.cached_event
         self.documents = invoices_of(self.registration, order)
         self.invoice = open_invoice(self.registration, order)
         self.is_wished = order_awaiting_invoice(self.registration) == order
-        self._elsewhere = bills_legacy.split_off_tickets(parts)
+        self._split_off_tickets = bills_legacy.split_off_tickets(parts)
         own, self._others = self._charged(LANGUAGES[0], by_old_rules=not has_journal)
         self.lines = (*own.lines, *self._others.lines)
         self.paid_minor = own.paid_minor + self._others.paid_minor
@@ -98,12 +98,12 @@ class Bill:
     @property
     def asking_ends_ms(self) -> int:
         """The time until which the buyer can request an invoice."""
-        return max(asking_ends_ms(part.entry.event.spec) for part in self.all_parts)
+        return max(asking_ends_ms(part.cached_event.event.spec) for part in self.all_parts)
 
     @property
     def invoiced_lines(self) -> tuple[InvoiceLine, ...]:
         """The open invoice's lines, without transferred tickets that another registration corrects."""
-        return () if self.invoice is None else without_tickets(self.invoice.lines, self._elsewhere)
+        return () if self.invoice is None else without_tickets(self.invoice.lines, self._split_off_tickets)
 
     def is_outdated(self) -> bool:
         """Return whether the invoice needs a correction.
@@ -142,7 +142,11 @@ class Bill:
 
     def sample_invoice(self) -> Invoice | None:
         """Return the sample that replaces the requested invoice once the order is paid in test mode."""
-        registration, wish, spec = self.registration, self.registration.invoice_wish, self.entry.event.spec
+        registration, wish, spec = (
+            self.registration,
+            self.registration.invoice_wish,
+            self.cached_event.event.spec,
+        )
         if wish is UNSET or not (self.is_wished and registration.has_sample_invoice and self.paid_minor):
             return None
         own, others = self._charged(wish.language, by_old_rules=not self.has_journal)
@@ -162,9 +166,9 @@ class Bill:
             order=self.order,
         )
 
-    def has_present_days(self) -> bool:
+    def has_current_service_dates(self) -> bool:
         """Whether the open invoice still has the right service dates. The event may have been moved."""
-        starts, ends = service_time(self.entry.event.spec, self.registration)
+        starts, ends = service_time(self.cached_event.event.spec, self.registration)
         days = {
             number: line.day for line in self.lines for number in line.seats if line.day and not line.kept
         }
@@ -194,7 +198,7 @@ class Bill:
             box,
             others.lines or UNSET,
             others.paid_minor or UNSET,
-            self._elsewhere or UNSET,
+            self._split_off_tickets or UNSET,
             self.order,
             min(deadlines) if deadlines else UNSET,
         )
@@ -217,13 +221,13 @@ class Bill:
     def _differs(self, lines: tuple[InvoiceLine, ...], paid_minor: int) -> bool:
         """Return whether the open invoice has other amounts than `lines`, or is wrongly marked as paid."""
         events = {
-            number: part.entry.event.id
+            number: part.cached_event.event.id
             for part in reversed(self.all_parts)
             for number in part.numbers.values()
         }
         if amounts_of(self.invoiced_lines, events) != amounts_of(lines, events):
             return True
-        spans_registrations = bool(self._others.lines) and not self._elsewhere
+        spans_registrations = bool(self._others.lines) and not self._split_off_tickets
         if not spans_registrations or self.invoice is None:
             return False
         # An invoice that was paid stays right after a refund, but not after the reversal of a mistake.
@@ -237,7 +241,9 @@ class Bill:
         else:
             as_sample = self.registration.has_sample_invoice
             own, *others = (
-                charged_to(self.order, part.entry.event, part.registration, language, as_sample=as_sample)
+                charged_to(
+                    self.order, part.cached_event.event, part.registration, language, as_sample=as_sample
+                )
                 for part in self.all_parts
             )
         lines = tuple(
@@ -249,11 +255,11 @@ class Bill:
 
     def _on_invoice(self, line: InvoiceLine, part: Part) -> InvoiceLine:
         """Convert another part's line for the shared invoice: renumber its tickets and add its occurrence."""
-        event = part.entry.event
+        event = part.cached_event.event
         return replace(
             line,
             seats=tuple(part.numbers[number] for number in line.seats),
-            day=UNSET if event.id == self.entry.event.id else event.spec.starts_local[:_DATE_CHARS],
+            day=UNSET if event.id == self.cached_event.event.id else event.spec.starts_local[:_DATE_CHARS],
             event=event.id if self.has_journal else UNSET,
         )
 
@@ -276,7 +282,9 @@ class Bills:
     async def load(self, registration: Registration, order: str) -> Bill:
         """Load the bill of `order`, which must be one of the registration's orders."""
         parts = await self.finder.parts(registration, order)
-        return Bill(order, parts, has_journal=await self._gateway.has_journal(parts.billing.entry.partition))
+        return Bill(
+            order, parts, has_journal=await self._gateway.has_journal(parts.billing.cached_event.partition)
+        )
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
         """Whether another registration has an open or requested invoice for this holder's order."""

@@ -49,7 +49,7 @@ def charged(order: str, parts: OrderParts, language: str) -> list[Charged]:
 
 
 def _charged(part: Part, registration: Registration, language: str) -> Charged:
-    lines = lines_by_old_rules(part.entry.event, registration, language)
+    lines = lines_by_old_rules(part.cached_event.event, registration, language)
     return Charged(lines, min(payment_of(registration).paid_minor, total_of(lines)))
 
 

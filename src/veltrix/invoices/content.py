@@ -182,14 +182,18 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
         [
             None
             if box is None
-            else _dated(_completed(decrypted[box.key_id], registration), invoice, registration)
+            else _with_about_date(
+                _with_order_details(decrypted[box.key_id], registration), invoice, registration
+            )
             for invoice, box in zip(registration.invoices or (), payloads, strict=True)
         ]
         for registration, payloads in zip(registrations, boxes, strict=True)
     ]
 
 
-def _dated(texts: InvoiceTexts | None, invoice: Invoice, registration: Registration) -> InvoiceTexts | None:
+def _with_about_date(
+    texts: InvoiceTexts | None, invoice: Invoice, registration: Registration
+) -> InvoiceTexts | None:
     """Fill in `about_date`, which only documents with a national profile have."""
     if texts is None or texts.profile is None or invoice.about is UNSET:
         return texts
@@ -197,7 +201,7 @@ def _dated(texts: InvoiceTexts | None, invoice: Invoice, registration: Registrat
     return msgspec.structs.replace(texts, about_date=next(dates, ""))
 
 
-def _completed(texts: InvoiceTexts | None, registration: Registration) -> InvoiceTexts | None:
+def _with_order_details(texts: InvoiceTexts | None, registration: Registration) -> InvoiceTexts | None:
     """Fill in what was unknown at checkout: ticket numbers, and the payment's method, reference and day."""
     if texts is None or not texts.places:
         return texts
@@ -219,7 +223,9 @@ async def read_requested_invoice(vault: Vault, registration: Registration) -> In
     if wish is UNSET:
         return None
     keys = await vault.keys([wish.box.key_id])
-    return _completed(_decrypt_texts(wish.box, registration.event, keys.get(wish.box.key_id)), registration)
+    return _with_order_details(
+        _decrypt_texts(wish.box, registration.event, keys.get(wish.box.key_id)), registration
+    )
 
 
 def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:

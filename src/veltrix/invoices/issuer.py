@@ -133,17 +133,17 @@ class InvoiceDetailsOperations:
         self._brandings = brandings
         self._clock = clock
         self._records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _BasicDetails)
-        self._recent = RecordCache(self._records, clock, _BasicDetails(""))
+        self._cache = RecordCache(self._records, clock, _BasicDetails(""))
         self._profile_records = RecordStore(documents, signer, entropy, INVOICE_DETAILS, _ProfileDetails)
-        self._recent_profiles = RecordCache(self._profile_records, clock, _ProfileDetails())
+        self._profile_cache = RecordCache(self._profile_records, clock, _ProfileDetails())
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
         """Return the details from a cache of a few seconds, or None if the organizer offers no invoices."""
-        basic = await self._recent.get(organizer, INVOICE_DETAILS_ID)
+        basic = await self._cache.get(organizer, INVOICE_DETAILS_ID)
         if not basic.name:
             return None
         return InvoiceDetails(
-            **asdict(basic), **asdict(await self._recent_profiles.get(organizer, _PROFILE_ID))
+            **asdict(basic), **asdict(await self._profile_cache.get(organizer, _PROFILE_ID))
         )
 
     async def exist(self, organizer: str) -> bool:
@@ -153,10 +153,10 @@ class InvoiceDetailsOperations:
         """Return the seller's address, or None unless street, city and country are known."""
         if not await self.exist(organizer):
             return None
-        address = (await self.of(organizer)).seller.address
+        address = (await self.load(organizer)).seller.address
         return address if address.street and address.city and address.country else None
 
-    async def of(self, organizer: str) -> InvoiceDetails:
+    async def load(self, organizer: str) -> InvoiceDetails:
         """Return the organizer's details, bypassing the cache. Raises `Problem` if none are saved."""
         basic = await self._records.get(organizer, INVOICE_DETAILS_ID)
         if basic is None:
@@ -175,7 +175,7 @@ class InvoiceDetailsOperations:
         problems=("no_invoice_details",),
     )
     async def read(self, organizer: str) -> InvoiceDetails:
-        return await self.of(organizer)
+        return await self.load(organizer)
 
     @Operation(
         "PUT",
@@ -202,10 +202,10 @@ class InvoiceDetailsOperations:
         before = await self._records.get(organizer, INVOICE_DETAILS_ID)
         await _replace(self._records, organizer, INVOICE_DETAILS_ID, basic, now_ms)
         await self._brandings.follow_seller(organizer, asdict(before.value) if before else {}, asdict(basic))
-        self._recent.invalidate(organizer, INVOICE_DETAILS_ID)
+        self._cache.invalidate(organizer, INVOICE_DETAILS_ID)
         profile = _ProfileDetails(body.contact, body.phone, body.late_penalty, body.region)
         await _replace(self._profile_records, organizer, _PROFILE_ID, profile, now_ms)
-        self._recent_profiles.invalidate(organizer, _PROFILE_ID)
+        self._profile_cache.invalidate(organizer, _PROFILE_ID)
         return body
 
 

@@ -109,7 +109,7 @@ class InvoiceService:
         self._online_sales = online_sales
         self._brandings = brandings
         self.details = details
-        self.series = prefixes
+        self.prefixes = prefixes
         self.keys = keys
         self.bills = reconciler.bills
         self.reconciler = reconciler
@@ -123,7 +123,7 @@ class InvoiceService:
         registration = access.registration
         if access.link is None:
             bills = [await self.bills.load(registration, order) for order in orders_of(registration)]
-            return [bill for bill in bills if key is not None and key.sees(bill.entry.event.id)]
+            return [bill for bill in bills if key is not None and key.sees(bill.cached_event.event.id)]
         bill = await self.bills.load(registration, access.order)
         return [] if await self._has_stale_address(registration, bill) else [bill]
 
@@ -151,7 +151,9 @@ class InvoiceService:
         """The order's invoices and credit notes, the oldest first."""
         if (sample := bill.sample_invoice()) is not None:
             return [
-                OrderDocument(sample, await self.present_texts(bill), bill.registration, bill.entry.event)
+                OrderDocument(
+                    sample, await self.current_texts(bill), bill.registration, bill.cached_event.event
+                )
             ]
         stored = [(bill.parts.billing, invoice) for invoice in bill.documents]
         stored += bills_legacy.split_off_corrections(bill.order, bill.parts)
@@ -164,7 +166,7 @@ class InvoiceService:
             if not invoice.received or registration is bill.registration
         }
         return [
-            OrderDocument(invoice, by_number[invoice.number], part.registration, part.entry.event)
+            OrderDocument(invoice, by_number[invoice.number], part.registration, part.cached_event.event)
             for part, invoice in sorted(stored, key=lambda document: document[1].number)
         ]
 
@@ -185,17 +187,17 @@ class InvoiceService:
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         billing = await self._billing_access(access, bill)
-        details = await self.details.of(bill.entry.event.organizer)
+        details = await self.details.load(bill.cached_event.event.organizer)
         _validate_buyer(bill, buyer, details, language)
         if details.receipts and bill.is_unpaid:
             raise Problem("receipt_unpaid")
         person = await self._buyer_in(bill.registration, bill)
         if person is None:
             raise Problem("person_erased")
-        existing = await self.present_texts(bill) if bill.documents or is_test_mode else None
+        existing = await self.current_texts(bill) if bill.documents or is_test_mode else None
         texts = await self._order_texts(bill, _texts(details, buyer, person.name, person.email), existing)
         if access.link is None:
-            preferred = person.locale or bill.entry.event.spec.title.default
+            preferred = person.locale or bill.cached_event.event.spec.title.default
             language = preferred if bill.invoice is None else bill.invoice.language
         if is_test_mode and existing is not None:
             if existing.buyer != texts.buyer:
@@ -208,8 +210,8 @@ class InvoiceService:
         max_documents = limits.INVOICES_ASKED_MAX if access.link is None else limits.INVOICES_BY_BUYER_MAX
         if len(bill.documents) >= max_documents:
             raise Problem("too_many_invoices")
-        event, registration = bill.entry.event, bill.registration
-        prefix = await self.series.for_new_invoice(event)
+        event, registration = bill.cached_event.event, bill.registration
+        prefix = await self.prefixes.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._language(event, language)
@@ -230,13 +232,13 @@ class InvoiceService:
         if bill.parts.is_incomplete:
             raise Problem("unavailable").retry_after(1)
         if access.link is None:
-            return RegistrationAccess(bill.registration, bill.entry)
+            return RegistrationAccess(bill.registration, bill.cached_event)
         holder = _buyer_version(bill)
         if holder is None or not await self.may_ask(access, bill):
             is_over = bill.invoice is None and len(orders_of(access.registration)) == 1
             raise Problem((Refusal.EVENT_ENDED if is_over else Refusal.ORGANIZER_MUST_CHANGE).value)
         link = self._signer.link(bill.registration.id, holder)
-        return RegistrationAccess(bill.registration, bill.entry, holder, link)
+        return RegistrationAccess(bill.registration, bill.cached_event, holder, link)
 
     async def _order_texts(
         self, bill: Bill, texts: InvoiceTexts, previous_texts: InvoiceTexts | None
@@ -250,10 +252,11 @@ class InvoiceService:
                 attendee = attendee_out(part.registration, index, data) if ticket.addon is UNSET else None
                 if attendee is not None and attendee.name:
                     texts.names[part.numbers[ticket.number]] = attendee.name
-        spec, payment = bill.entry.event.spec, bill.registration.payment
+        spec, payment = bill.cached_event.event.spec, bill.registration.payment
         method = None if payment is UNSET else payment.method
         is_over = (
-            max(part.entry.event.spec.ends_ms() for part in bill.all_parts) <= self._ports.clock.now_ms()
+            max(part.cached_event.event.spec.ends_ms() for part in bill.all_parts)
+            <= self._ports.clock.now_ms()
         )
         texts.at_door = method is PaymentMethod.AT_DOOR
         if method is PaymentMethod.TRANSFER or (texts.at_door and is_over):
@@ -280,7 +283,7 @@ class InvoiceService:
         is accepted and requested later.
         """
         event = cached_event.event
-        details = await self.details.of(event.organizer)
+        details = await self.details.load(event.organizer)
         buyer, prices = (
             body.invoice or Buyer(),
             ordered_minor(event.spec, register, self._ports.clock.now_ms()),
@@ -298,7 +301,7 @@ class InvoiceService:
         texts.paid_on = PAID_ON_ISSUE if details.receipts else ""
         for ticket in body.seats:
             texts.places.append((ticket.attendee or body.contact).name.strip())
-        prefix = await self.series.for_new_invoice(event)
+        prefix = await self.prefixes.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._language(event, locale)
@@ -326,7 +329,7 @@ class InvoiceService:
         (contents,) = await read_texts(self._ports.vault, [registration])
         return list(zip(registration.invoices or (), contents, strict=True))
 
-    async def present_texts(self, bill: Bill) -> InvoiceTexts | None:
+    async def current_texts(self, bill: Bill) -> InvoiceTexts | None:
         """The texts of the order's last document, or of the invoice that was asked for with the order."""
         if bill.documents:
             return next(
@@ -338,7 +341,7 @@ class InvoiceService:
 
     async def buyer(self, registration: Registration) -> Buyer | None:
         """The recipient of the invoice for the holder's own order, if one was issued or asked for."""
-        texts = await self.present_texts(await self.bills.load(registration, order_of(registration)))
+        texts = await self.current_texts(await self.bills.load(registration, order_of(registration)))
         return None if texts is None else buyer_of(texts)
 
     async def of_person(self, registration: Registration, holders: Collection[int]) -> list[PersonInvoice]:
@@ -375,7 +378,7 @@ class InvoiceService:
 
     async def needs_address(self, bill: Bill) -> bool:
         """Whether an invoice that is issued now needs the buyer's address."""
-        details = await self.details.offered(bill.entry.event.organizer)
+        details = await self.details.offered(bill.cached_event.event.organizer)
         if details is None or details.receipts or not bill.total_minor:
             return False
         return needs_address(bill.registration.seats[0].currency, bill.total_minor)
@@ -389,7 +392,9 @@ class InvoiceService:
             registration.payment.method is PaymentMethod.ONLINE
             and registration.status is RegistrationStatus.HELD
         )
-        return awaits_payment and not await self._online_sales.accepts_real_payments(access.entry.event)
+        return awaits_payment and not await self._online_sales.accepts_real_payments(
+            access.cached_event.event
+        )
 
     async def may_ask(self, access: RegistrationAccess, bill: Bill) -> bool:
         """Whether the buyer may request an invoice: something is charged, the deadline has not passed, and
@@ -432,7 +437,7 @@ def _repeats_open_invoice(
     bill: Bill, previous_texts: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool
 ) -> bool:
     """Whether a new invoice would repeat the open one. Only the organizer corrects seller and tax rates."""
-    if previous_texts.buyer != texts.buyer or not bill.has_present_days() or bill.is_outdated():
+    if previous_texts.buyer != texts.buyer or not bill.has_current_service_dates() or bill.is_outdated():
         return False
     invoiced, charged = (
         {(line.category, line.price_minor, line.tax_bp) for line in lines if line.price_minor}
@@ -452,11 +457,11 @@ def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:
 def _paid_on(bill: Bill) -> str:
     """The day of the order's last payment; empty if it is not known."""
     statement = order_statement(
-        bill.order, [(part.entry.event, part.registration) for part in bill.all_parts]
+        bill.order, [(part.cached_event.event, part.registration) for part in bill.all_parts]
     )
     payments, zone = (
         [line.payment for line in statement.payments if line.held_minor],
-        bill.entry.event.spec.time_zone,
+        bill.cached_event.event.spec.time_zone,
     )
     return max(
         (paid.day or local_day(paid.at_ms, zone).isoformat() for paid in payments if paid.at_ms), default=""

@@ -37,7 +37,7 @@ from veltrix.schemas.countries import frozen_country_name
 from veltrix.texts import texts
 
 
-def sheet_of(invoice: Invoice, content: InvoiceTexts) -> InvoiceRenderInput:
+def render_input_of(invoice: Invoice, content: InvoiceTexts) -> InvoiceRenderInput:
     """Return the template data of one invoice, together with its XML."""
     return _InvoiceLayout(invoice, content).render_input()
 
@@ -68,7 +68,9 @@ class _InvoiceLayout:
         content = self._content
         if not content.exempt:
             content = msgspec.structs.replace(content, exempt=self._words["exempt"])
-        return write_electronic(self._invoice, content, self._terms() or self._about(), self._legal_notes())
+        return write_electronic(
+            self._invoice, content, self._terms() or self._correction_note(), self._legal_notes()
+        )
 
     def render_input(self) -> InvoiceRenderInput:
         invoice, content, words = self._invoice, self._content, self._words
@@ -96,7 +98,7 @@ class _InvoiceLayout:
             "buyer": [content.buyer.name, *buyer],
             "facts": self._header_rows(),
             "heading": invoice.title,
-            "about": self._about(),
+            "about": self._correction_note(),
             "heads": self._column_headings(),
             "rows": [self._row(line) for line in invoice.lines],
             "sums": self._sums(),
@@ -271,14 +273,14 @@ class _InvoiceLayout:
         ]
         return [[label, value] for label, value in rows if value]
 
-    def _about(self) -> str:
+    def _correction_note(self) -> str:
         """Return the sentence that names the cancelled or replaced document, or "" if there is none."""
         if self._invoice.about is UNSET:
             return ""
         name = "cancels" if self._invoice.cancels else "replaces"
-        return str(self._words[self._of_part(name)].format(name=self._invoice.about))
+        return str(self._words[self._text_key(name)].format(name=self._invoice.about))
 
-    def _of_part(self, name: str) -> str:
+    def _text_key(self, name: str) -> str:
         """Return the text key `name`, or its variant for a partial correction."""
         return f"{name}_part" if self._invoice.partly else name
 
@@ -292,7 +294,7 @@ class _InvoiceLayout:
             return ""
         meaning = "no_receipt" if self._content.receipt else "nothing_to_pay"
         amount = self._amount(self._invoice.total_minor())
-        return str(self._words[self._of_part(meaning)].format(amount=amount, name=self._invoice.about or ""))
+        return str(self._words[self._text_key(meaning)].format(amount=amount, name=self._invoice.about or ""))
 
     def _notes(self) -> list[str]:
         untaxed = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)

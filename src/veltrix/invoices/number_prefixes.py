@@ -75,7 +75,7 @@ class InvoicePrefixOperations:
     )
     async def read(self, event: Event) -> Prefix:
         """Return the event's prefix, assigning a free one if it has none."""
-        return Prefix(await self.of(event))
+        return Prefix(await self.get_or_assign(event))
 
     @Operation(
         "PUT",
@@ -98,7 +98,7 @@ class InvoicePrefixOperations:
                 raise
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_form")) from None
         event = (await load_own_event(self._event_cache, request)).event
-        old_prefix = await self.of(event)
+        old_prefix = await self.get_or_assign(event)
         if prefix == old_prefix:
             return Prefix(prefix)
         view = await self._ports.queries.event(event.id)
@@ -119,7 +119,7 @@ class InvoicePrefixOperations:
         is marked now, because an event lost in the restore may have had the same prefix. Version 10 of the
         business rules has no ranges, so there the range is appended to the prefix. Raises `Problem`.
         """
-        prefix, restore = await self.of(event), await self._restores.last()
+        prefix, restore = await self.get_or_assign(event), await self._restores.last()
         view = None if restore is None else await self._ports.queries.event(event.id)
         if restore is None or view is None or view.counters.restored_ms == restore.restored_ms:
             return prefix
@@ -129,7 +129,7 @@ class InvoicePrefixOperations:
         await self._system_commands.submit_one(cached_event, MarkRestored(restore.restored_ms))
         return prefix
 
-    async def of(self, event: Event) -> str:
+    async def get_or_assign(self, event: Event) -> str:
         """Return the event's prefix. If it has none, claim one derived from its slug."""
         records = await self.records.page(event.organizer, 1, event=event.id)
         if records:

@@ -25,7 +25,7 @@ from veltrix.invoices.branding import load_invoice_brandings
 from veltrix.invoices.content import InvoiceTexts, buyer_of, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
 from veltrix.invoices.issuing import InvoiceService, OrderDocument
-from veltrix.invoices.layout import electronic_of, sheet_of
+from veltrix.invoices.layout import electronic_of, render_input_of
 from veltrix.invoices.pdf import BrandingData, InvoiceRenderInput, render_pdfs
 from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
@@ -163,7 +163,7 @@ class InvoiceOperations:
             "upgrade_in_progress",
         ),
     )
-    async def write(self, request: HttpRequest, body: InvoiceIn, subject: RegistrationAccess) -> InvoiceList:
+    async def write(self, request: HttpRequest, body: InvoiceIn, access: RegistrationAccess) -> InvoiceList:
 
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
             # Omit an empty `order`, so that the idempotency fingerprint matches releases without that field.
@@ -172,13 +172,11 @@ class InvoiceOperations:
             if response.status == HTTPStatus.ACCEPTED:  # it is not decided yet
                 raise Problem("unavailable").retry_after(1)
 
-        bills = await self._invoices.bills_for(subject, request.key)
+        bills = await self._invoices.bills_for(access, request.key)
         bill = _default_bill([bill for bill in bills if body.order in ("", bill.order)])
-        await self._invoices.write(subject, bill, body.buyer, request.language, submit)
-        subject.registration = (
-            await self._queries.registration(subject.registration.id) or subject.registration
-        )
-        return await self._list(request, subject)
+        await self._invoices.write(access, bill, body.buyer, request.language, submit)
+        access.registration = await self._queries.registration(access.registration.id) or access.registration
+        return await self._list(request, access)
 
     @Operation(
         "GET",
@@ -191,8 +189,8 @@ class InvoiceOperations:
         returns="The invoices",
         problems=BY_REF,
     )
-    async def list(self, request: HttpRequest, subject: RegistrationAccess) -> InvoiceList:
-        return await self._list(request, subject)
+    async def list(self, request: HttpRequest, access: RegistrationAccess) -> InvoiceList:
+        return await self._list(request, access)
 
     @Operation(
         "GET",
@@ -213,8 +211,8 @@ class InvoiceOperations:
             raise Problem("overloaded").retry_after(5)
         self._active_renders += 1
         try:
-            render_inputs = [sheet_of(invoice, texts)]
-            brandings = await self.looks(event, render_inputs)
+            render_inputs = [render_input_of(invoice, texts)]
+            brandings = await self.load_brandings(event, render_inputs)
             (pdf,) = await cancel_on_disconnect(
                 request, render_pdfs(self._isolation, brandings, render_inputs)
             )
@@ -243,27 +241,27 @@ class InvoiceOperations:
         name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
         return HttpResponse(200, xml, [name], _XML.encode())
 
-    async def looks(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> BrandingData:
+    async def load_brandings(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> BrandingData:
         """Load the logos and colours of these invoices of an event."""
         return await load_invoice_brandings(self._brandings, self._images.content, event, documents)
 
-    async def _list(self, request: HttpRequest, subject: RegistrationAccess) -> InvoiceList:
+    async def _list(self, request: HttpRequest, access: RegistrationAccess) -> InvoiceList:
         invoices, years = self._invoices, self._settings.current.invoice_years
-        bills = await invoices.bills_for(subject, request.key)
+        bills = await invoices.bills_for(access, request.key)
         today = invoices.today()
         default, items = _default_bill(bills), dict[str, InvoiceOut]()
         for bill in sorted(bills, key=lambda bill: bill is default):
             for document in await invoices.documents(bill):
                 items[document.invoice.name] = _invoice_out(bill, document, years, today)
-        own_bill = next((bill for bill in bills if bill.order == subject.order), None)
-        details = await invoices.details.offered(subject.entry.event.organizer)
+        own_bill = next((bill for bill in bills if bill.order == access.order), None)
+        details = await invoices.details.offered(access.cached_event.event.organizer)
         return InvoiceList(
             [*items.values()],
-            own_bill is not None and await invoices.may_ask(subject, own_bill),
+            own_bill is not None and await invoices.may_ask(access, own_bill),
             0 if default is None else default.total_minor,
             default is not None and await invoices.needs_address(default),
             details is not None and details.receipts,
-            subject.order if default is None else default.order,
+            access.order if default is None else default.order,
             details is not None and details.buyer_form.xrechnung,
         )
 

@@ -33,7 +33,7 @@ class Part:
     """A registration of an order. `numbers` maps each ticket's number to its number on the invoice."""
 
     registration: Registration
-    entry: CachedEvent
+    cached_event: CachedEvent
     """The registration's event, from the event cache."""
     numbers: dict[int, int]
 
@@ -83,7 +83,7 @@ class OrderFinder:
         load = self._event_cache.latest if len(nodes) > 1 else self._event_cache.find
         parts = [Part(part, await load(part.event), numbers[part.id]) for part in (billing, *covered)]
         booking = billing.booking and await self._bookings.get(
-            parts[0].entry.event.organizer, billing.booking
+            parts[0].cached_event.event.organizer, billing.booking
         )
         is_requested = bool(booking and booking.value.payment_requested)
         return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete, is_requested)

@@ -41,8 +41,8 @@ class ProviderBalance:
         self.closings = Counter[tuple[str, str]]()
         self.is_itemized = is_itemized
         self._cash = [line for line in cash if line.entry.source is MoneySource.PROVIDER]
-        self._sold_in = {line.entry.payment: line.row.currency for line in self._cash}
-        self._evidence: dict[str, ProviderRow] = {}
+        self._currency_by_payment = {line.entry.payment: line.row.currency for line in self._cash}
+        self._row_by_payment: dict[str, ProviderRow] = {}
         """For each payment of the month, a row that shows where its money went."""
         self._sums = defaultdict[str, Counter[str]](Counter)
 
@@ -52,8 +52,10 @@ class ProviderBalance:
         Earlier months count for the opening balance.
         """
         movement, has_statement = row.movement, self.statements.get(row.account_id)
-        if movement.payment in self._sold_in and (movement.amount_minor or movement.detour is Detour.BYPASS):
-            self._evidence[movement.payment] = row
+        if movement.payment in self._currency_by_payment and (
+            movement.amount_minor or movement.detour is Detour.BYPASS
+        ):
+            self._row_by_payment[movement.payment] = row
         if month > self.month or movement.detour is Detour.BYPASS:
             return
         sums, net_minor = self._sums[movement.currency], movement.net_minor
@@ -77,13 +79,13 @@ class ProviderBalance:
             return {"reserves": movement.net_minor}
         if not row.is_ours:
             return {"not_ours": movement.net_minor}
-        is_converted = self._sold_in.get(movement.payment, movement.currency) != movement.currency
+        is_converted = self._currency_by_payment.get(movement.payment, movement.currency) != movement.currency
         converted_minor = movement.amount_minor if is_converted else 0
         return {"fees": -row.fee_minor, "payouts": -row.payout_minor, "conversions": converted_minor}
 
     def _mismatch_reason(self, line: CashLine) -> str | None:
         """Return why an order's money is missing from the balance of its currency, if a cause is known."""
-        row = self._evidence.get(line.entry.payment)
+        row = self._row_by_payment.get(line.entry.payment)
         if row is None:
             return None if all(self.statements.values()) else "other_accounts"
         if row.movement.detour is Detour.BYPASS:

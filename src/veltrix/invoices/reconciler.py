@@ -95,7 +95,7 @@ class InvoiceReconciler:
         bill = await self.bills.load(registration, order)
         if not _needs_work(bill):
             return
-        now_ms, event = self._ports.clock.now_ms(), bill.entry.event
+        now_ms, event = self._ports.clock.now_ms(), bill.cached_event.event
         is_debounced = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
         due_ms = now_ms + (round(limits.INVOICE_QUIET_S * 1000) if is_debounced else 0)
         check, check_id = InvoiceCheck(order, bill.registration.id, now_ms), f"{bill.registration.id}/{order}"
@@ -174,12 +174,16 @@ class InvoiceReconciler:
             command = bill.command(wish.prefix, wish.language, wish.box)
         else:
             return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
-        await self._gateway.require_rules(bill.entry.partition, Since.BOOKING_INVOICES)
+        await self._gateway.require_rules(bill.cached_event.partition, Since.BOOKING_INVOICES)
         versions = _versions(bill)
         if _versions(await self._load(check)) != versions:  # the parts were read one after the other
             return False
         decided = await self._commands.submit_named(
-            bill.entry, command, "invoice of an order", f"{check.order}/{versions}", bill.registration.version
+            bill.cached_event,
+            command,
+            "invoice of an order",
+            f"{check.order}/{versions}",
+            bill.registration.version,
         )
         if decided is None:
             raise Problem("overloaded")
@@ -215,4 +219,7 @@ def _needs_work(bill: Bill) -> bool:
 def _versions(bill: Bill | None) -> list[int]:
     """Return the versions of everything that the bill depends on, the billing registration's first."""
     parts = [] if bill is None else bill.all_parts
-    return [*(part.registration.version for part in parts), *(part.entry.event.version for part in parts)]
+    return [
+        *(part.registration.version for part in parts),
+        *(part.cached_event.event.version for part in parts),
+    ]

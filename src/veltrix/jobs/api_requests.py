@@ -57,7 +57,7 @@ class JobApiClient:
             headers["idempotency-key"] = once or f"{context.id}-{key}"
         if version is not None:
             headers["if-match"] = f'"{version}"'
-        request = self.build_call(
+        request = self.build_request(
             context, method, path, b"" if body is None else msgspec.json.encode(body), headers
         )
         request.series = series
@@ -72,7 +72,7 @@ class JobApiClient:
             raise Problem("overloaded")
         return msgspec.json.decode(response.body) if response.body else None
 
-    def build_call(
+    def build_request(
         self, context: AnyJobContext, method: str, path: str, body: bytes, headers: dict[str, str]
     ) -> HttpRequest:
         """Build the request object that the operation's handler receives."""

@@ -464,7 +464,7 @@ class JobRunner:
         try:
             while next_record is not None:
                 record = next_record
-                next_record = await self._run_step(record, give_way, last=now_s() >= until_s)
+                next_record = await self._run_step(record, give_way, is_last_in_slice=now_s() >= until_s)
         except PortError as error:  # the lease expires, and the step is retried
             _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=str(error))
         finally:
@@ -472,7 +472,9 @@ class JobRunner:
             self._wake.set()
         self._claimed.pop(claim, None)  # skipped on cancellation, so that `close` releases the job
 
-    async def _run_step(self, record: Record[Job], give_way: Throttle, *, last: bool) -> Record[Job] | None:
+    async def _run_step(
+        self, record: Record[Job], give_way: Throttle, *, is_last_in_slice: bool
+    ) -> Record[Job] | None:
         """Run one step and save it. Returns None if this process should not run the next step."""
         document, job, kind = record.document, deepcopy(record.value), self.kinds[record.value.kind]
         await give_way()
@@ -492,7 +494,7 @@ class JobRunner:
                 if renewed is None:
                     return None
                 record = renewed
-            return await self._save_step(record, context, task.result(), last=last)
+            return await self._save_step(record, context, task.result(), is_last_in_slice=is_last_in_slice)
         except Exception as error:
             if kind.is_ended_by(error, record.value):
                 self._meters.job_failed()
@@ -506,7 +508,7 @@ class JobRunner:
         return None
 
     async def _save_step(
-        self, record: Record[Job], context: AnyJobContext, due_ms: int | None, *, last: bool
+        self, record: Record[Job], context: AnyJobContext, due_ms: int | None, *, is_last_in_slice: bool
     ) -> Record[Job] | None:
         """Save a step that succeeded."""
         job = context.job
@@ -519,7 +521,7 @@ class JobRunner:
             return await self._save(record, job, JobStatus.STOPPED)
         if due_ms == PREVIEWED:
             return await self._save(record, job, JobStatus.PREVIEW)
-        if due_ms or last:
+        if due_ms or is_last_in_slice:
             return await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
         return await self._save(record, job, JobStatus.RUNNING)
 

@@ -117,7 +117,7 @@ class FactConverter:
 
     async def convert(self, partition: int, facts: Sequence[NumberedFact]) -> JournalBatch:
         """Convert the relevant facts that follow the partition's cursor into a batch to store."""
-        page = _Page(await self._store.states(partition, _subjects(numbered.fact for numbered in facts)))
+        page = _Page(await self._store.states(partition, _state_keys(numbered.fact for numbered in facts)))
         for numbered in facts:
             fact, registration = numbered.fact, numbered.fact.registration
             if fact.event_after is not None:
@@ -165,7 +165,7 @@ class FactConverter:
         return [*charges, *entries]
 
 
-def _subjects(facts: Iterable[Fact]) -> list[str]:
+def _state_keys(facts: Iterable[Fact]) -> list[str]:
     """Return the keys of the stored state that is needed to convert the facts."""
     state_keys: dict[str, None] = {}
     for fact in facts:

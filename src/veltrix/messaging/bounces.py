@@ -23,7 +23,7 @@ from veltrix.messaging.bounce_parser import (
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.notices import Deliveries, Delivery, Notice, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import Deliveries, Delivery, Notice, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import (
     EVERY_CATEGORY,
     NotificationSettingsStore,
@@ -154,10 +154,10 @@ class BounceHandler:
         The account's other mails are not paused, because any recipient could forge such a report.
         """
         notice, kind, detail = delivery.notice, AdminActionKind.DROP, f"it came back: {report.status}"
-        notice_filter = Wanted(ids=(notice.id,))
+        notice_filter = NoticeFilter(ids=(notice.id,))
         if report.is_over_limit and delivery.attempts < limits.SENDING_LIMIT_ATTEMPTS:
             kind, detail = AdminActionKind.REPLAY, f"bounce: sending limit {report.status}".rstrip()
-            notice_filter = Wanted(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
+            notice_filter = NoticeFilter(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
         request = f"bounce {notice.id} {delivery.attempts}"
         return AdminAction(
             kind, notice.organizer, self.clock.now_ms(), notice_filter, detail, request=request
@@ -172,7 +172,7 @@ class BounceHandler:
         ids = [notice_id for notice_id in token_ids if notice_id is not None] or list(
             report.notices[:_REFERENCES_MAX]
         )
-        notice_filter = Wanted(organizer=organizer, ids=tuple(ids))
+        notice_filter = NoticeFilter(organizer=organizer, ids=tuple(ids))
         for delivery in await self.deliveries.search(notice_filter, None, _REFERENCES_MAX) if ids else ():
             if not delivery.notice.to_endpoint:
                 return delivery

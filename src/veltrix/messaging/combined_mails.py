@@ -65,7 +65,7 @@ class CombinedMails:
         gets the link.
         """
         mailbox, now_ms = mailbox_of(person.email), self.ports.clock.now_ms()
-        problem = await self.deliverability.mail_trouble(organizer, mailbox)
+        problem = await self.deliverability.delivery_problem(organizer, mailbox)
         if problem in (DeliveryProblem.RETURNED, DeliveryProblem.OFF):
             return
         proof = MailboxProof(organizer, person.email, now_ms + limits.COMBINED_MAIL_DAYS * limits.DAY_MS)

@@ -64,7 +64,7 @@ class DeliverabilityChecker:
             recipient for recipient, categories in suppressed.items() if EVERY_CATEGORY in categories
         }
 
-    async def mail_trouble(self, organizer: str, email: str) -> DeliveryProblem:
+    async def delivery_problem(self, organizer: str, email: str) -> DeliveryProblem:
         """Return the reason, if any, why the organizer's mail does not reach this address."""
         if await self._states.of(organizer) is not MailState.WORKING:
             return DeliveryProblem.UNSENT

@@ -25,7 +25,7 @@ from veltrix.messaging.suppressions import email_hashes
 from veltrix.ports.members import Member
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, direct_mail_id
 from veltrix.ports.notification.channel import Mail
-from veltrix.ports.notification.notices import EMAIL, UNSENT, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import EMAIL, UNSENT, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.previews import Letter
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
@@ -82,7 +82,7 @@ class DirectMailer:
             return None
         action = replace(
             await self.prepare(organizer, email, name, mail, once),
-            wanted=Wanted(registration=thread_of(order)) if order else None,
+            wanted=NoticeFilter(registration=thread_of(order)) if order else None,
             by=email_hashes(self._signer, organizer, by)[0] if by else "",
         )
         return await self._notification.notification_settings.add_action(action)
@@ -158,7 +158,7 @@ class DirectMailer:
         if number is None:
             return NoticeStatus.DEAD
         deliveries = await self._notification.deliveries.search(
-            Wanted(ids=(direct_mail_id(number, EMAIL),)), None, 1
+            NoticeFilter(ids=(direct_mail_id(number, EMAIL),)), None, 1
         )
         if not deliveries:
             return NoticeStatus.PENDING

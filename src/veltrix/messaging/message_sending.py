@@ -48,7 +48,7 @@ from veltrix.ports.notification.admin_actions import (
     MessageText,
 )
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notification.notices import Wanted
+from veltrix.ports.notification.notices import NoticeFilter
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
@@ -162,7 +162,7 @@ class MessageSender:
         changed = await self.records.change(record, ended)
         return changed or await self.records.get(organizer, record.id) or record
 
-    async def unqueued(self, record: Record[Message]) -> int:
+    async def count_unqueued(self, record: Record[Message]) -> int:
         """Return how many registrations the sending job has not handled yet."""
         is_sending = record.value.status is MessageStatus.SENDING
         job = (
@@ -243,7 +243,7 @@ class MessageSender:
         )
         # A repeated step gets the same number.
         request = f"{record.id} {record.document.version}"
-        return await self._queue_action(event, Wanted(event=event.id), payload=payload, request=request)
+        return await self._queue_action(event, NoticeFilter(event=event.id), payload=payload, request=request)
 
     async def _registration_ids(self, event: Event, message: Message) -> Sequence[str]:
         return await select_registration_ids(
@@ -282,14 +282,16 @@ class MessageSender:
                 break
             pin_recipients[registration_id] = _recipients_of(addressees)
             if message.body.dates:
-                addressees = await self.series.unmailed(event.organizer, record.id, registration, addressees)
+                addressees = await self.series.claim_recipients(
+                    event.organizer, record.id, registration, addressees
+                )
             recipients += _recipients_of(addressees)
             registration_ids += [registration_id] * len(addressees)
             progress.last_arrival = registration.undrawn_arrival
             context.count("sent")
         if message.body.pinned:
             await self.pins.pin(record.id, event, pin_recipients)
-        notice_filter = Wanted(event=event.id, ids=tuple(registration_ids))
+        notice_filter = NoticeFilter(event=event.id, ids=tuple(registration_ids))
         progress.last_action = await self._queue_action(
             event, notice_filter, str(message.number), tuple(recipients)
         )
@@ -330,7 +332,7 @@ class MessageSender:
         context.count("sent", len(attendees))
         if attendees:
             registrations = [attendee.registration for attendee in attendees]
-            notice_filter = Wanted(
+            notice_filter = NoticeFilter(
                 event=past_events[event_index].event.id,
                 ids=tuple(registration.id for registration in registrations),
             )
@@ -375,7 +377,7 @@ class MessageSender:
     async def _queue_action(
         self,
         event: Event,
-        notice_filter: Wanted,
+        notice_filter: NoticeFilter,
         target: str = "",
         addresses: tuple[str, ...] = (),
         *,

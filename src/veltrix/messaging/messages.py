@@ -137,14 +137,19 @@ class MessageOperations:
         returns="The message",
         problems=("unknown_event", "too_many_messages", "upgrade_in_progress"),
     )
-    async def create(self, request: HttpRequest, body: MessageIn, entry: CachedEvent) -> Created[MessageView]:
+    async def create(
+        self, request: HttpRequest, body: MessageIn, cached_event: CachedEvent
+    ) -> Created[MessageView]:
         """Save a message, and schedule it if it has a time."""
         body_hash = hashlib.blake2b(canonical_json(body), digest_size=16).hexdigest()
-        event, request_identity = entry.event, self._submitter.request(request, f"{_CREATE} {entry.event.id}")
+        event, request_identity = (
+            cached_event.event,
+            self._submitter.request(request, f"{_CREATE} {cached_event.event.id}"),
+        )
         message_id = MESSAGE + request_id(event.organizer, request_identity).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
             message = await self._validate_and_schedule(
-                request, entry, message_id, Message(body, 0, body_hash)
+                request, cached_event, message_id, Message(body, 0, body_hash)
             )
             limit = limits.MESSAGES_PER_EVENT_MAX
             if len(await self._records.page(event.organizer, limit, event=event.id)) == limit:
@@ -184,7 +189,7 @@ class MessageOperations:
             None if last is None else encode_cursor("messages", event.id, f"{last.created_ms}.{last.id}")
         )
         page = [await self._sender.sync_with_job(record) for record in records[:limit]]
-        return MessagePage([await self._out(record, event) for record in page], next_cursor)
+        return MessagePage([await self._message_out(record, event) for record in page], next_cursor)
 
     @Operation(
         "GET",
@@ -215,19 +220,19 @@ class MessageOperations:
         problems=("unknown_event", "unknown_message", "message_sent", "upgrade_in_progress"),
     )
     async def change(
-        self, request: HttpRequest, body: MessageIn, entry: CachedEvent
+        self, request: HttpRequest, body: MessageIn, cached_event: CachedEvent
     ) -> JsonResponse[MessageView]:
         """Replace a draft or a scheduled message."""
         record = await self._load_if_match(request)
         if record.value.status not in _EDITABLE_STATUSES:
             raise Problem("message_sent")
         changed = msgspec.structs.replace(record.value, body=body, turn=record.value.turn + 1, job="")
-        message = await self._validate_and_schedule(request, entry, record.id, changed)
+        message = await self._validate_and_schedule(request, cached_event, record.id, changed)
         saved = await self._records.change(record, message)
         if saved is None:
             raise Problem("overloaded").retry_after(1)  # it was just changed, or is being sent
         await self._sender.stop(record)
-        return await self._response(saved, entry.event)
+        return await self._response(saved, cached_event.event)
 
     @Operation(
         "DELETE",
@@ -277,9 +282,11 @@ class MessageOperations:
         returns="The mail",
         problems=("unknown_event", "unknown_registration", "person_erased"),
     )
-    async def preview(self, key: ApiKey, body: MessagePreviewBody, entry: CachedEvent) -> MessagePreview:
+    async def preview(
+        self, key: ApiKey, body: MessagePreviewBody, cached_event: CachedEvent
+    ) -> MessagePreview:
         """Render a message as one recipient would get it, and count the recipients."""
-        event = entry.event
+        event = cached_event.event
         self._validate(event, body.texts, body.to)
         drafts = message_drafts(body.texts)
         if body.earlier:
@@ -287,7 +294,7 @@ class MessageOperations:
             branding = await self._brandings.find(event.organizer, event.id)
             draft = draft_for_past_attendees(event, self._links.event_page(event.id), drafts[0])
             mail = self._previews.preview(draft, past_events[0].event, branding)
-            recipient_count, complete = await self._sender.past_attendees.count(entry, past_events)
+            recipient_count, complete = await self._sender.past_attendees.count(cached_event, past_events)
             return MessagePreview(mail.subject, mail.text, mail.html, recipient_count, complete)
         if body.registration is None:
             branding = await self._brandings.find(event.organizer, event.id)
@@ -416,7 +423,7 @@ class MessageOperations:
             raise Problem("unknown_message")
         return record
 
-    async def _out(self, record: Record[Message], event: Event) -> MessageOut:
+    async def _message_out(self, record: Record[Message], event: Event) -> MessageOut:
         body, action_number = message_out(record, event), record.value.number
         if action_number:
             body.unsent = await self._notification.deliveries.unsent_count(MESSAGE_PARTITION, action_number)
@@ -431,10 +438,10 @@ class MessageOperations:
             if action_number
             else {}
         )
-        body = await self._out(record, event)
+        body = await self._message_out(record, event)
         body.people = max(body.people, sum(status_counts.values()))
         deliveries = deliveries_out(status_counts, body.unsent)
-        deliveries.waiting += await self._sender.unqueued(record)
+        deliveries.waiting += await self._sender.count_unqueued(record)
         headers = [(b"etag", etag(record.document.version))]
         if status == 201:
             headers.append((b"location", f"/v1/events/{event.id}/messages/{record.id}".encode()))

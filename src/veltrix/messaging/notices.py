@@ -22,7 +22,7 @@ from veltrix.messaging.webhook_operations import action_response, replay_action,
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notices import AttemptRow, Delivery, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import AttemptRow, Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.schemas.registration_requests import parse_instant
@@ -220,7 +220,7 @@ class NoticeOperations:
     async def read(self, organizer: str, key: ApiKey, notice_id: str) -> NoticeView:
         deliveries = []
         if is_id(NOTICE, notice_id):
-            notice_filter = Wanted(organizer=organizer, ids=(notice_id,))
+            notice_filter = NoticeFilter(organizer=organizer, ids=(notice_id,))
             deliveries = await self._notification_ports.deliveries.search(notice_filter, None, 1)
         if not deliveries or not key.sees(deliveries[0].notice.event):
             raise Problem("unknown_notice")
@@ -248,7 +248,13 @@ class NoticeOperations:
 
 
 def build_notice_action(
-    kind: AdminActionKind, organizer: str, notice_filter: Wanted, now_ms: int, *, by: str, request: str = ""
+    kind: AdminActionKind,
+    organizer: str,
+    notice_filter: NoticeFilter,
+    now_ms: int,
+    *,
+    by: str,
+    request: str = "",
 ) -> AdminAction:
     """The admin action that replays, releases or drops the selected notices of an organizer."""
     scoped_filter = replace(
@@ -258,7 +264,7 @@ def build_notice_action(
     return AdminAction(kind, organizer, now_ms, wanted=scoped_filter, by=by, request=request)
 
 
-def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> Wanted:
+def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> NoticeFilter:
     """Validate a selection, and build the filter for an organizer's notices, or for all if None. Raises
     `Problem`."""
     faults = [
@@ -277,7 +283,7 @@ def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> Wante
         times[name] = None if text is None else parse_instant(text)
         if text is not None and times[name] is None:
             faults.append(FieldFault(f"/{name}", "no_time"))
-    notice_filter = Wanted(
+    notice_filter = NoticeFilter(
         organizer=organizer,
         ids=tuple(body.ids),
         event=body.event,
@@ -287,14 +293,14 @@ def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> Wante
         since_ms=times["since"],
         until_ms=times["until"],
     )
-    if not faults and notice_filter == Wanted(organizer=organizer):
+    if not faults and notice_filter == NoticeFilter(organizer=organizer):
         faults.append(FieldFault("", "nothing_chosen"))
     if faults:
         raise invalid_body(*faults)
     return notice_filter
 
 
-def with_replay_defaults(notice_filter: Wanted) -> Wanted:
+def with_replay_defaults(notice_filter: NoticeFilter) -> NoticeFilter:
     """Restrict a replay to dead notices, unless it names statuses, ids, an endpoint or a registration."""
     if (
         notice_filter.statuses
@@ -340,7 +346,7 @@ def attempt_out(row: AttemptRow) -> AttemptOut:
     )
 
 
-def _filter_from_query(organizer: str, query: dict[str, str]) -> Wanted:
+def _filter_from_query(organizer: str, query: dict[str, str]) -> NoticeFilter:
     times = {}
     for name in ("since", "until"):
         times[name] = parse_instant(query[name]) if name in query else None
@@ -351,7 +357,7 @@ def _filter_from_query(organizer: str, query: dict[str, str]) -> Wanted:
             raise invalid_query(name, "no_id")
     if query.get("held", "true") not in ("true", "false"):
         raise invalid_query("held", "wrong_value", expected="true, false")
-    return Wanted(
+    return NoticeFilter(
         organizer=organizer,
         event=query.get("event"),
         registration=query.get("registration"),

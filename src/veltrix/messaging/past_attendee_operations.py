@@ -62,17 +62,17 @@ class PastAttendeeOperations:
         problems=("unknown_event",),
     )
     async def read_reach(
-        self, request: HttpRequest, key: ApiKey, query: Query, entry: CachedEvent
+        self, request: HttpRequest, key: ApiKey, query: Query, cached_event: CachedEvent
     ) -> EarlierReach:
         ids = list(filter(None, query.get("events", "").split(",")))
         try:
-            selected_events = await self._past_attendees.load_events(key, entry.event, ids)
+            selected_events = await self._past_attendees.load_events(key, cached_event.event, ids)
         except Problem:
             raise invalid_query("events", "no_earlier_event") from None
         people, complete = (
-            await self._past_attendees.count(entry, selected_events) if selected_events else (0, True)
+            await self._past_attendees.count(cached_event, selected_events) if selected_events else (0, True)
         )
-        return EarlierReach(await self._selectable_events(request, entry.event.id), people, complete)
+        return EarlierReach(await self._selectable_events(request, cached_event.event.id), people, complete)
 
     async def _selectable_events(self, request: HttpRequest, current_event: str) -> list[EarlierEvent]:
         """Return the organizer's other events that have a news opt-in and that the API key may see."""

@@ -56,7 +56,7 @@ class SeriesRecipients:
                     events.append(view.event)
         return sorted(events, key=lambda date: date.spec.starts_ms())
 
-    async def unmailed(
+    async def claim_recipients(
         self, organizer: str, message: str, registration: Registration, addressees: Sequence[Addressee]
     ) -> list[Addressee]:
         """Claim the addressees for the registration's date, and return all that no other date has claimed.

@@ -19,7 +19,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.notices import Delivery, Wanted
+from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import RecordStore
 from veltrix.web.problems import Problem
@@ -109,9 +109,9 @@ def _catch_up_action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
     There is no such mail for a booking, so the booking's last mail is sent again.
     """
     notice = delivery.notice
-    kind, notice_filter = AdminActionKind.REPLAY, Wanted(organizer=notice.organizer, ids=(notice.id,))
+    kind, notice_filter = AdminActionKind.REPLAY, NoticeFilter(organizer=notice.organizer, ids=(notice.id,))
     if notice.event:
-        kind, notice_filter = AdminActionKind.TICKETS, Wanted(event=notice.event)
+        kind, notice_filter = AdminActionKind.TICKETS, NoticeFilter(event=notice.event)
     return AdminAction(
         kind,
         notice.organizer,

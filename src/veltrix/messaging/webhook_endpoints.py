@@ -399,7 +399,7 @@ class EndpointService:
         secret_id = _secret_id(request, "")
         secrets = await self.active_secrets(endpoint.id)
         if any(secret.id == secret_id for secret in secrets):
-            return await self.rotated(endpoint, request)
+            return await self.replay_rotation(endpoint, request)
         current_scheme = next((secret.scheme for secret in secrets if secret.ends_ms is None), Scheme.V1)
         scheme = body.scheme or current_scheme
         ends_ms = self.clock.now_ms() + body.overlap_s * 1000
@@ -409,7 +409,7 @@ class EndpointService:
                 await self.notification_ports.notification_settings.end_secret(secret.id, ends_ms)
         return EndpointWithSecret(endpoint, receiver_secret)
 
-    async def rotated(self, endpoint: Endpoint, request: str) -> EndpointWithSecret:
+    async def replay_rotation(self, endpoint: Endpoint, request: str) -> EndpointWithSecret:
         """Return the result of the earlier `rotate` call with the same request id."""
         secrets = {secret.id: secret for secret in await self.active_secrets(endpoint.id)}
         secret = secrets.get(_secret_id(request, ""))

@@ -201,7 +201,7 @@ class WebhookOperations:
 
     async def _replay_rotation(self, request: HttpRequest) -> JsonResponse[EndpointMade]:
         return await self._response_with_secret(
-            await self._service.rotated(await self._load(request), request.result)
+            await self._service.replay_rotation(await self._load(request), request.result)
         )
 
     @Operation(

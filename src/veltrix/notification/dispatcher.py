@@ -21,7 +21,14 @@ from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.notification.metrics import BacklogGauges, NotificationMetrics
 from veltrix.notification.overtaken import is_overtaken
 from veltrix.notification.planning_horizon import PlanningHorizon
-from veltrix.notification.retry import delay_ms, ended, log_undelivered, put_back, result_of, too_many_lost
+from veltrix.notification.retry import (
+    delay_ms,
+    ended,
+    has_too_many_expired_leases,
+    log_undelivered,
+    put_back,
+    result_of,
+)
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.wait import wait_for_wakeup
@@ -203,7 +210,7 @@ class Dispatcher:
             await self._gauges.update(now_ms, self.breakers)
         finally:
             # Neither started nor ended: there was an error above.
-            self._put_back_unprepared(
+            self._requeue_unprepared(
                 [claim for claim in claimed if self._sending.get(claim.notice.id, self) is None]
             )
         external_count = sum(claim.notice.is_external for claim in claimed)
@@ -233,13 +240,13 @@ class Dispatcher:
         )
         return [claim for claim in claimed if claim.notice.id not in self._sending]
 
-    def _put_back_unprepared(self, claimed: Sequence[Claimed]) -> None:
+    def _requeue_unprepared(self, claimed: Sequence[Claimed]) -> None:
         """Requeue notices that could not be prepared.
 
         Then back off, so that another process can claim them in case this one is at fault.
         """
         for claim in claimed:
-            self._put_back(claim, "it could not be prepared", wait_ms=0)
+            self._requeue(claim, "it could not be prepared", wait_ms=0)
         if claimed:
             self._pause_s = min(limits.NOTICE_APART_MAX_S, max(limits.BACKOFF_MAX_S, 2 * self._pause_s))
             self._paused_until_s = self.clock.monotonic_s() + self._pause_s
@@ -296,7 +303,7 @@ class Dispatcher:
         await self.horizon.refresh()
         for claim in early.values():
             wait_ms = limits.MAIL_ORDER_POLL_MS if self.horizon.is_early(claim) else 0
-            self._put_back(claim, "earlier mails go first", wait_ms, expected=True)
+            self._requeue(claim, "earlier mails go first", wait_ms, expected=True)
         return [claim for claim in claimed if claim.notice.id not in early]
 
     async def _within_budget(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
@@ -306,16 +313,16 @@ class Dispatcher:
             return claimed
         for claim in claimed:
             if claim.notice.id in waits:
-                self._put_back(claim, OVER_BUDGET, waits[claim.notice.id], expected=True)
+                self._requeue(claim, OVER_BUDGET, waits[claim.notice.id], expected=True)
         return [claim for claim in claimed if claim.notice.id not in waits]
 
     def _can_send(self, claimed: Claimed) -> bool:
         """Return whether a claimed notice can be sent. If not, requeue it or mark it as dead."""
         sender = self.channels.senders.get(claimed.notice.channel)
         if sender is None:
-            self._put_back(claimed, f"nothing here sends by {claimed.notice.channel}")
+            self._requeue(claimed, f"nothing here sends by {claimed.notice.channel}")
             return False
-        if too_many_lost(claimed, sender.schedule):
+        if has_too_many_expired_leases(claimed, sender.schedule):
             reason = f"gave up after {claimed.attempt - 1} attempts without a result"
             self._end(claimed, NoticeStatus.DEAD, reason)
             return False
@@ -333,13 +340,13 @@ class Dispatcher:
             reason = (
                 "stopped before it was sent" if self._stopping else "the data that it was made of changed"
             )
-            self._put_back(claimed, reason, wait_ms=0)
+            self._requeue(claimed, reason, wait_ms=0)
             return
         message = build_message()
         if isinstance(message, PreparedMessage):
             self._sending[notice.id] = asyncio.create_task(self._send(claimed, message, deadline_s))
         elif message.status is NoticeStatus.PENDING:
-            self._put_back(claimed, message.detail, message.wait_ms, expected=message.wait_ms is not None)
+            self._requeue(claimed, message.detail, message.wait_ms, expected=message.wait_ms is not None)
         else:
             self._end(claimed, message.status, message.detail)
 
@@ -385,7 +392,7 @@ class Dispatcher:
     def _end(self, claimed: Claimed, status: NoticeStatus, detail: str) -> None:
         self._finish_without_attempt(claimed, ended(claimed, status, detail, self.clock.now_ms()))
 
-    def _put_back(
+    def _requeue(
         self, claimed: Claimed, detail: str, wait_ms: int | None = None, *, expected: bool = False
     ) -> None:
         """Return a notice to the queue without an attempt. An `expected` delay is not logged."""

@@ -57,7 +57,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 
 _KINDS = frozenset(NoticeKind)
-_NEW = frozenset(
+_NEW_REGISTRATION_FACTS = frozenset(
     {
         FactKind.REGISTRATION_CONFIRMED,
         FactKind.REGISTRATION_HELD,
@@ -66,8 +66,8 @@ _NEW = frozenset(
     }
 )
 _ADDRESS_CHANGED: Final = "their address has changed since"
-_ONLY_HELD_BEFORE = 2  # the version of a registration whose first change is its expiry
-_OF_BOOKING = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PAYMENT_RECORDED})
+_VERSION_AFTER_FIRST_CHANGE = 2  # the version of a registration whose first change is its expiry
+_BOOKING_NOTICE_KINDS = frozenset({NoticeKind.CONFIRMED, NoticeKind.EXPIRED, NoticeKind.PAYMENT_RECORDED})
 
 
 @dataclass(slots=True)
@@ -514,7 +514,7 @@ def is_first_mail(fact: Fact) -> bool:
     People who pay online at once get no mail before the confirmation.
     """
     registration = fact.registration
-    if fact.kind not in _NEW or registration is None:
+    if fact.kind not in _NEW_REGISTRATION_FACTS or registration is None:
         return False
     is_paid_online = registration.payment is not UNSET and registration.payment.method is PaymentMethod.ONLINE
     return registration.version == 1 or (is_paid_online and registration.booking is UNSET)
@@ -604,9 +604,11 @@ def _is_quiet(kind: str, registration: Registration) -> bool:
     together, only the first sends a confirmation.
     """
     if registration.booking is not UNSET:
-        return kind in _OF_BOOKING or (kind == NoticeKind.PAYMENT_DUE and is_incomplete(registration))
+        return kind in _BOOKING_NOTICE_KINDS or (
+            kind == NoticeKind.PAYMENT_DUE and is_incomplete(registration)
+        )
     if kind == NoticeKind.EXPIRED:
-        return registration.version == _ONLY_HELD_BEFORE
+        return registration.version == _VERSION_AFTER_FIRST_CHANGE
     return registration.version == 1 and spec_of(kind).source is not Source.ACTION
 
 

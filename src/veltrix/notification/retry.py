@@ -145,7 +145,7 @@ def target_change(notice: Notice, attempt: Attempt, now_ms: int) -> TargetChange
     return lambda target: failed(target, now_ms, attempt.detail, None, limits.RELAY_PAUSE_MAX_S)
 
 
-def too_many_lost(claimed: Claimed, schedule: Schedule) -> bool:
+def has_too_many_expired_leases(claimed: Claimed, schedule: Schedule) -> bool:
     """Whether to give up on a notice because its leases keep running out without a result."""
     return claimed.attempt > 2 * schedule.attempts_max
 

@@ -64,16 +64,16 @@ KIND_NAMES: Final = tuple(KINDS)
 REASONS: Final = tuple(refusal.value for refusal in Refusal)
 OUTCOMES: Final = tuple(outcome.value for outcome in Outcome)
 WAIT_OUTCOMES: Final = ("decided", "timed_out", "read_back")
-TURNED_AWAY_FOR: Final = (
+REJECTION_REASONS: Final = (
     "too_many_requests",
     "overloaded",
     "event_busy",
     "imports_busy",
     "too_many_streams",
 )
-CLOSED_FOR: Final = ("full", "address", "slow")
-NOT_APPENDED: Final = ("unavailable", "unknown", "rejected")
-NOT_COMMITTED: Final = ("unavailable", "unknown", "rejected", "raised")
+CONNECTION_CLOSE_REASONS: Final = ("full", "address", "slow")
+APPEND_FAILURE_REASONS: Final = ("unavailable", "unknown", "rejected")
+COMMIT_FAILURE_REASONS: Final = ("unavailable", "unknown", "rejected", "raised")
 PROVIDERS: Final = ("stripe", "mollie")
 PROVIDER_OUTCOMES: Final = ("ok", "refused", "throttled", "failed")
 HOT_RANKS: Final = tuple(str(rank) for rank in range(1, 11))
@@ -116,7 +116,7 @@ TURNED_AWAY = counter(
     HTTP,
     "Requests rejected because of rate limits or load, by problem code.",
     ("reason",),
-    TURNED_AWAY_FOR,
+    REJECTION_REASONS,
 )
 CONNECTIONS_CLOSED = counter(
     "http_connections_closed",
@@ -124,7 +124,7 @@ CONNECTIONS_CLOSED = counter(
     "Connections refused or closed early: `full` (open-file limit), `address` (too many from one address), "
     "`slow` (headers not sent or answer not read in time).",
     ("reason",),
-    CLOSED_FOR,
+    CONNECTION_CLOSE_REASONS,
 )
 CONNECTIONS_LIMITED = gauge(
     "http_connections_limited",
@@ -140,7 +140,7 @@ APPENDS_FAILED = counter(
     ACCEPT,
     "Commands whose append failed or has an unknown outcome; their clients got 503.",
     ("why",),
-    NOT_APPENDED,
+    APPEND_FAILURE_REASONS,
 )
 KEYS_RESERVED = gauge(
     "keys_reserved",
@@ -201,7 +201,7 @@ COMMITS_FAILED = counter(
     DECIDE,
     "Batches whose commit failed or has an unknown outcome; they are decided again.",
     ("why",),
-    NOT_COMMITTED,
+    COMMIT_FAILURE_REASONS,
 )
 FENCED = counter("fenced", DECIDE, "Writes rejected because another process took over the partition.")
 TERMS_HELD = gauge("terms_held", DECIDE, "Partitions owned by this process.")
@@ -224,7 +224,7 @@ TICKS_FAILED = counter(
     TICK,
     "Rounds of the ticker that failed or have an unknown outcome; the next round tries again.",
     ("why",),
-    NOT_COMMITTED,
+    COMMIT_FAILURE_REASONS,
 )
 DECISION_SECONDS = histogram(
     "decision_seconds",

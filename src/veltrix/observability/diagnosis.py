@@ -77,12 +77,12 @@ def is_ready(checks: Mapping[str, bool]) -> bool:
     return all(passes for name, passes in checks.items() if name not in OPTIONAL)
 
 
-def diagnosed(checks: Mapping[str, bool], found: Iterable[Diagnosis] = ()) -> list[Diagnosis]:
+def diagnosed(checks: Mapping[str, bool], known_diagnoses: Iterable[Diagnosis] = ()) -> list[Diagnosis]:
     """Return the given diagnoses, followed by one for each failing check that they do not explain.
 
     The list is truncated, and masked like log lines.
     """
-    diagnoses = list(dict.fromkeys(found))
+    diagnoses = list(dict.fromkeys(known_diagnoses))
     explained = {diagnosis.check for diagnosis in diagnoses}
     for name, passes in checks.items():
         if not passes and name not in explained:

@@ -23,7 +23,7 @@ _OPENMETRICS = "application/openmetrics-text"
 _START = "process_start_time_seconds"
 
 
-class ByLibrary(Collector):
+class LibraryCollector(Collector):
     """Exports the families through prometheus_client, for the test that compares the outputs."""
 
     def __init__(self, families: Iterable[AnyFamily]) -> None:

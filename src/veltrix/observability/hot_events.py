@@ -23,9 +23,9 @@ class HotEvents:
     """
 
     def __init__(
-        self, monotonic_s: Callable[[], float], most: int = limits.HOT_EVENTS_MAX, *, decides: bool = True
+        self, monotonic_s: Callable[[], float], limit: int = limits.HOT_EVENTS_MAX, *, decides: bool = True
     ) -> None:
-        self._max_events = most
+        self._max_events = limit
         self._outcomes = _OUTCOMES if decides else ()
         self._current: dict[str, list[int]] = {}
         self._previous: dict[str, list[int]] = {}

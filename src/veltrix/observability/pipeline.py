@@ -25,7 +25,7 @@ def pipeline(render: Renderer, stream: TextIO) -> Sink:
 
     def sink(level: int, entry: Fields) -> None:
         try:
-            line = render(finished(level, entry))
+            line = render(complete_entry(level, entry))
         except Exception as error:
             line = f'{{"level":"error","message":"log_line_failed","error":"{type(error).__name__}"}}'
         try:
@@ -37,7 +37,7 @@ def pipeline(render: Renderer, stream: TextIO) -> Sink:
     return sink
 
 
-def finished(level: int, entry: Fields) -> Fields:
+def complete_entry(level: int, entry: Fields) -> Fields:
     """The complete entry: with time and level, exceptions as text, and masked values."""
     exception = entry.pop("exc_info", None)
     head: Fields = {

@@ -48,7 +48,7 @@ class Traceparent:
         return Traceparent(self.trace_id, _nonzero(entropy[:SPAN_ENTROPY_BYTES]).hex(), self.sampled)
 
 
-def make(entropy: bytes, sampled: bool = True) -> Traceparent:
+def new_trace_context(entropy: bytes, sampled: bool = True) -> Traceparent:
     """The context of a new trace, from 24 random bytes."""
     assert len(entropy) >= ENTROPY_BYTES, "24 random bytes make a trace id and a span id"
     return Traceparent(_nonzero(entropy[:16]).hex(), _nonzero(entropy[16:ENTROPY_BYTES]).hex(), sampled)
@@ -141,7 +141,7 @@ class Tracer:
     def begin(self) -> Traceparent:
         """The context for the first span of a new trace; record it with `record_span`."""
         assert self._entropy is not None, "tracing must be enabled"
-        return make(self._entropy.token(ENTROPY_BYTES))
+        return new_trace_context(self._entropy.token(ENTROPY_BYTES))
 
     def span(
         self,

@@ -32,13 +32,13 @@ from veltrix.config import Config
 from veltrix.ops.audit import AuditReport, Step, audit
 from veltrix.ports.errors import Mismatch, Unavailable
 
-FINISHED: Final = "backup.json"
+MANIFEST_FILE: Final = "backup.json"
 MASTER_KEY: Final = "master.key"
 VAULT: Final = "vault.db"
 INCOMPLETE: Final = ".incomplete"
 _NAME_FORMAT: Final = "%Y-%m-%dT%H-%M-%SZ"
 _NAME_PATTERN: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
-_LONGEST_S: Final = 24 * 3600.0
+_BACKUP_DURATION_MAX_S: Final = 24 * 3600.0
 _COPIED_FIRST: Final = ("journal.db", "ledger.db")
 _COPIED_LAST: Final = ("log.db", VAULT)
 """The databases to copy last. The order matters because the snapshots may be milliseconds apart.
@@ -110,7 +110,7 @@ async def _back_up(
     parents = list(dict.fromkeys([keys or parent, parent]))
     for directory in parents:
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    _remove_unfinished(parents, released=keep is not None)
+    _remove_unfinished(parents, include_legacy=keep is not None)
     name = _new_name(parents)
     created: list[Path] = []
     with ExitStack() as locks:
@@ -138,7 +138,7 @@ async def _back_up(
 def record_latest_backup(data: Path, backup: Path) -> None:
     """Note in the data directory which backup is its latest, and how old it is."""
     write_durably(data / LATEST_BACKUP, f"{backup}\n".encode())
-    finished_s = (backup / FINISHED).stat().st_mtime
+    finished_s = (backup / MANIFEST_FILE).stat().st_mtime
     os.utime(data / LATEST_BACKUP, (finished_s, finished_s))
 
 
@@ -168,7 +168,7 @@ async def _copy_and_audit(
 ) -> AuditReport | None:
     """Copy everything, and audit the copy."""
     data = config.data.directory
-    sources = in_order(data.glob("*.db"))
+    sources = in_copy_order(data.glob("*.db"))
     targets = [(keys_directory if source.name == VAULT else directory) / source.name for source in sources]
     copy_databases(sources, targets, lambda done, total: step("Copying", done, total))
     copy_file(config.secrets.master_key_file, keys_directory / MASTER_KEY)
@@ -194,7 +194,7 @@ async def _copy_and_audit(
     return report
 
 
-def in_order(files: Iterable[Path]) -> list[Path]:
+def in_copy_order(files: Iterable[Path]) -> list[Path]:
     """The files in the order in which they are to be copied."""
 
     def rank(path: Path) -> tuple[int, str]:
@@ -256,7 +256,7 @@ def _write_manifest(directory: Path, files: Iterable[Path]) -> None:
         "made_at": datetime.now(UTC).isoformat(timespec="seconds"),
         "files": {file.name: file.stat().st_size for file in files},
     }
-    write_durably(directory / FINISHED, f"{json.dumps(manifest)}\n".encode())
+    write_durably(directory / MANIFEST_FILE, f"{json.dumps(manifest)}\n".encode())
 
 
 def _backups(parent: Path) -> Iterator[tuple[str, Path]]:
@@ -267,7 +267,7 @@ def _backups(parent: Path) -> Iterator[tuple[str, Path]]:
             yield name, path
 
 
-def _remove_unfinished(parents: list[Path], *, released: bool) -> None:
+def _remove_unfinished(parents: list[Path], *, include_legacy: bool) -> None:
     """Remove the remains of interrupted backups.
 
     `include_legacy` also removes interrupted backups of version 0.1.0, which lack the `.incomplete` suffix. A
@@ -278,7 +278,11 @@ def _remove_unfinished(parents: list[Path], *, released: bool) -> None:
             if directory.name.endswith(INCOMPLETE):
                 if _in_use(directory):
                     continue
-            elif not released or (directory / FINISHED).exists() or not (directory / "ledger.db").exists():
+            elif (
+                not include_legacy
+                or (directory / MANIFEST_FILE).exists()
+                or not (directory / "ledger.db").exists()
+            ):
                 continue
             with suppress(OSError):  # it may belong to another user; continue with the backup
                 _remove(parents if parent == parents[-1] else [parent], name)
@@ -292,12 +296,12 @@ def _in_use(directory: Path) -> bool:
     except Mismatch:
         return True
     except Unavailable:  # some network file systems have no locks
-        return time.time() - directory.stat().st_mtime < _LONGEST_S
+        return time.time() - directory.stat().st_mtime < _BACKUP_DURATION_MAX_S
 
 
 def _remove_old(parents: list[Path], keep: int) -> int:
     """Remove the oldest backups, and their keys."""
-    complete = [name for name, directory in _backups(parents[-1]) if (directory / FINISHED).is_file()]
+    complete = [name for name, directory in _backups(parents[-1]) if (directory / MANIFEST_FILE).is_file()]
     old = complete[:-keep]
     for name in old:
         _remove(parents, name)

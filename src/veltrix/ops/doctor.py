@@ -411,12 +411,12 @@ async def _canary_api_key(config: Config) -> AsyncIterator[str]:
 
 async def _check_canary_mail(config: Config, registration: str) -> CheckResult:
     from veltrix.ops.stores import opened_trace_stores
-    from veltrix.ports.notification.notices import Wanted
+    from veltrix.ports.notification.notices import NoticeFilter
 
     async with opened_trace_stores(config) as (_, _, deliveries, _):
 
         async def statuses(registration_id: str) -> list[tuple[str, str, str]]:
-            matches = await deliveries.search(Wanted(registration=registration_id), None, 10)
+            matches = await deliveries.search(NoticeFilter(registration=registration_id), None, 10)
             return [(delivery.notice.channel, delivery.status.value, delivery.detail) for delivery in matches]
 
         result = await check_notice(registration, statuses)

@@ -42,14 +42,14 @@ async def examine_progress(config: Config) -> list[CheckResult]:
 
 
 async def find_stalled_partitions(
-    log: Log, ledger: Ledger, look_s: float = POLL_INTERVAL_S
+    log: Log, ledger: Ledger, poll_interval_s: float = POLL_INTERVAL_S
 ) -> list[StalledPartition]:
     """Return the partitions whose backlog does not advance. Returns at once if there is no backlog."""
     stalled = await _read_backlogs(log, ledger, range(log.identity.partitions))
     for _ in range(POLL_COUNT):
         if not stalled:
             break
-        await asyncio.sleep(look_s)
+        await asyncio.sleep(poll_interval_s)
         current = await _read_backlogs(log, ledger, list(stalled))
         stalled = {
             partition: stall

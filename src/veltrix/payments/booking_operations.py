@@ -125,8 +125,8 @@ class BookingPaymentOperations:
         problems=BY_REF,
         returns="The dates",
     )
-    async def read(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
-        return await self._booking_out(request, subject)
+    async def read(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
+        return await self._booking_out(request, access)
 
     @Operation(
         "POST",
@@ -188,11 +188,11 @@ class BookingPaymentOperations:
             "overloaded",
         ),
     )
-    async def cancel(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
-        await self._check_sees_all(request, subject)
-        key = None if subject.link is not None else request.organizer_key
-        await self._actions.cancel(key, subject.registration, request.recorded_key)
-        return await self._booking_out(request, subject)
+    async def cancel(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
+        await self._check_sees_all(request, access)
+        key = None if access.link is not None else request.organizer_key
+        await self._actions.cancel(key, access.registration, request.recorded_key)
+        return await self._booking_out(request, access)
 
     @Operation(
         "POST",
@@ -209,11 +209,11 @@ class BookingPaymentOperations:
         problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
     async def decide(
-        self, request: HttpRequest, key: ApiKey, body: DatesReturnBody, subject: RegistrationAccess
+        self, request: HttpRequest, key: ApiKey, body: DatesReturnBody, access: RegistrationAccess
     ) -> DatesTogetherOut:
-        await self._check_sees_all(request, subject)
-        await self._actions.decide_refund(key, subject.registration, request.recorded_key, keep=body.keep)
-        return await self._booking_out(request, subject)
+        await self._check_sees_all(request, access)
+        await self._actions.decide_refund(key, access.registration, request.recorded_key, keep=body.keep)
+        return await self._booking_out(request, access)
 
     async def _refuse_double_entry(
         self, key: ApiKey, registration: Registration, amount_minor: int, idempotency_key: str
@@ -224,12 +224,12 @@ class BookingPaymentOperations:
             raise Problem("payment_being_recorded")
 
     async def _prepare_reversal(
-        self, key: ApiKey, subject: RegistrationAccess, body: PaymentBody, idempotency_key: str
+        self, key: ApiKey, access: RegistrationAccess, body: PaymentBody, idempotency_key: str
     ) -> SharedPayment:
         """Build the reversal of a mistaken payment. Raises `Problem` if it is invalid and not a retry."""
         if body.payment is UNSET:
             raise invalid_body(FieldFault("/payment", "missing"))
-        registration = subject.registration
+        registration = access.registration
         identity = command_id((key.organizer, "reverse payment", key.id, registration.id, idempotency_key))
         reversal = SharedPayment(
             "recordPayment", body.amount_minor, undo=True, identity=identity, payment=body.payment
@@ -247,31 +247,31 @@ class BookingPaymentOperations:
         reversible_minor = sum(line.reversible_minor for line in lines.values())
         if registration.id not in lines or reversible_minor < -body.amount_minor:
             raise reversal_problem(shares, -body.amount_minor)
-        await self._submitter.gateway.require_rules(subject.entry.partition, Since.JOURNAL)
+        await self._submitter.gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         line = lines[registration.id]
         if is_imported_reference(line.payment.reference):
-            await self._transfers.reopen(subject.entry.event, line, -body.amount_minor, identity)
+            await self._transfers.reopen(access.cached_event.event, line, -body.amount_minor, identity)
         return reversal
 
-    async def _check_sees_all(self, request: HttpRequest, subject: RegistrationAccess) -> None:
+    async def _check_sees_all(self, request: HttpRequest, access: RegistrationAccess) -> None:
         """Raise `Problem` if the key is limited to some of the occurrences."""
-        if subject.link is None and request.key is not None:
-            _, held, transferred = await self._actions.dates.order_occurrences(subject.registration)
+        if access.link is None and request.key is not None:
+            _, held, transferred = await self._actions.dates.order_occurrences(access.registration)
             if not all(request.key.sees(booked.event.id) for booked in (*held, *transferred)):
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
-    async def _booking_out(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
+    async def _booking_out(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
         """The present state of the occurrences that the caller may see."""
-        registration = await self._queries.registration(subject.registration.id) or subject.registration
+        registration = await self._queries.registration(access.registration.id) or access.registration
         order = await self._actions.dates.order_occurrences(registration)
         visible = occurrences = order.held
-        if subject.link is None and request.key is not None:
+        if access.link is None and request.key is not None:
             visible = [booked for booked in occurrences if request.key.sees(booked.event.id)]
             transferred = [booked for booked in order.transferred if request.key.sees(booked.event.id)]
             order = order._replace(held=visible, transferred=transferred)
         body = DatesTogetherOut(
             [
-                self._occurrence_out(booked, with_link=subject.link is not None)
+                self._occurrence_out(booked, with_link=access.link is not None)
                 for booked in visible
                 if is_active_or_unsettled(booked) or booked.registration.id == registration.id
             ],

@@ -101,11 +101,11 @@ def validate_payment(body: PaymentBody) -> None:
         raise invalid_body(*faults)
 
 
-async def check_refunded_ticket(gateway: CommandGateway, subject: RegistrationAccess, number: int) -> None:
+async def check_refunded_ticket(gateway: CommandGateway, access: RegistrationAccess, number: int) -> None:
     """Raise `Problem` unless a refund can refer to this ticket."""
-    if all(ticket.number != number for ticket in subject.registration.seats):
+    if all(ticket.number != number for ticket in access.registration.seats):
         raise Problem(Refusal.UNKNOWN_SEAT.value)
-    if not await gateway.has_journal(subject.entry.partition):
+    if not await gateway.has_journal(access.cached_event.partition):
         raise invalid_body(FieldFault("/seat", "needs_upgrade"))
 
 
@@ -121,9 +121,9 @@ def is_imported_reference(reference: str) -> bool:
     return _IMPORTED_REFERENCE.fullmatch(reference) is not None
 
 
-def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
+def earlier_day(clock: Clock, access: RegistrationAccess, day: str) -> str:
     """Return `day` if it is in the past, or "" if it is today. Raises `Problem` for a future day."""
-    today = _day_at(subject.entry, clock.now_ms())
+    today = _day_at(access.cached_event, clock.now_ms())
     if day > today:
         raise invalid_body(FieldFault("/day", "coming_day"))
     return "" if day == today else day
@@ -251,17 +251,17 @@ class ManualPaymentOperations:
     async def _prepare_reversal(
         self,
         identity: RequestIdentity,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         command: ReversePayment,
         body: PaymentBody,
     ) -> ReversePayment:
         """Name the payment in the command, unless this is a retry. Raises `Problem`."""
-        cached_event, gateway = subject.entry, self._submitter.gateway
-        content = fingerprint_content((identity.route, subject.registration.id), body)
+        cached_event, gateway = access.cached_event, self._submitter.gateway
+        content = fingerprint_content((identity.route, access.registration.id), body)
         envelope = self._submitter.envelope(identity, cached_event, command, content)
         if await gateway.first_decision(envelope.id, envelope.fingerprint) is not None:
             return command
-        statement = statement_of(cached_event.event, subject.registration)
+        statement = statement_of(cached_event.event, access.registration)
         line = _mistaken_payment(statement, body)
         is_imported = is_imported_reference(line.payment.reference)
         if is_imported or (body.payment and line is not statement.reversible):
@@ -291,21 +291,21 @@ class ManualPaymentOperations:
         problems=(*BY_REF_CHANGING, "organizers_only", "payment_refused", "upgrade_in_progress"),
     )
     async def decide_refund(
-        self, request: HttpRequest, body: ReturnBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: ReturnBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         chosen = [
             name for name in ("percent", "keep", "from_day", "elsewhere", "unused") if getattr(body, name)
         ]
         if len(chosen) > 1 and (body.from_day or body.elsewhere or body.unused):
             raise invalid_body(FieldFault(f"/{chosen[-1]}", "one_decision", {"other": chosen[0]}))
-        version = rules_for_refund(subject.entry.event, body.percent)
-        await self._submitter.gateway.require_rules(subject.entry.partition, version)
+        version = rules_for_refund(access.cached_event.event, body.percent)
+        await self._submitter.gateway.require_rules(access.cached_event.partition, version)
         command = ReturnMoney(
-            subject.registration.id,
+            access.registration.id,
             body.percent or UNSET,
             body.keep or UNSET,
             from_day=body.from_day,
             elsewhere=body.elsewhere or UNSET,
             unused=body.unused or UNSET,
         )
-        return await self._registrations.submit_action(request, "money-returns", subject, command, body)
+        return await self._registrations.submit_action(request, "money-returns", access, command, body)

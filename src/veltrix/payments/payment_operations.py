@@ -43,10 +43,10 @@ class PaymentOperations:
         returns="The payment with its refunds",
         problems=(*BY_REF, "organizers_only", "unknown_payment"),
     )
-    async def read(self, subject: RegistrationAccess, payment_id: str) -> PaymentShown:
-        if payment := await self._online.find(subject, payment_id):
+    async def read(self, access: RegistrationAccess, payment_id: str) -> PaymentShown:
+        if payment := await self._online.find(access, payment_id):
             return payment
-        statement = statement_of(subject.entry.event, subject.registration)
+        statement = statement_of(access.cached_event.event, access.registration)
         for line in statement.payments:
             if line.payment.id == payment_id:
                 return _payment_out(statement, line)
@@ -62,11 +62,11 @@ class PaymentOperations:
         returns="The refund",
         problems=(*BY_REF, "organizers_only", "not_found"),
     )
-    async def read_refund(self, subject: RegistrationAccess, refund_id: str) -> RefundOut:
-        statement = statement_of(subject.entry.event, subject.registration)
-        refunds = {refund.id: _refund_out(subject.registration.id, refund) for refund in statement.refunds}
+    async def read_refund(self, access: RegistrationAccess, refund_id: str) -> RefundOut:
+        statement = statement_of(access.cached_event.event, access.registration)
+        refunds = {refund.id: _refund_out(access.registration.id, refund) for refund in statement.refunds}
         for line in statement.payments:
-            if payment := await self._online.find(subject, line.payment.id):
+            if payment := await self._online.find(access, line.payment.id):
                 refunds |= {refund.id: refund for refund in payment.refunds}
         if refund_id not in refunds:
             raise Problem("not_found")
@@ -97,17 +97,17 @@ class PaymentOperations:
         ),
     )
     async def refund(
-        self, request: HttpRequest, body: RefundBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: RefundBody, access: RegistrationAccess
     ) -> JsonResponse[PaymentShown]:
         request.result = body.payment
-        registration = subject.registration
-        statement = statement_of(subject.entry.event, registration)
+        registration = access.registration
+        statement = statement_of(access.cached_event.event, registration)
         line = next((line for line in statement.payments if line.payment.id == body.payment), None)
         if line is None or line.payment.source is MoneySource.PROVIDER:
             return await self._online.refund(request, body)
-        await self._gateway.require_rules(subject.entry.partition, Since.JOURNAL)
+        await self._gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         if body.seat:
-            await check_refunded_ticket(self._gateway, subject, body.seat)
+            await check_refunded_ticket(self._gateway, access, body.seat)
         left_minor = line.held_minor - line.sending_minor
         amount_minor = body.amount_minor or left_minor
         # An interrupted attempt may have made the refund. The log then recognizes the repeated command.
@@ -126,7 +126,7 @@ class PaymentOperations:
             accept_less=body.accept_less,
             seat=body.seat,
         )
-        response = await self._registrations.submit_action(request, "refunds", subject, command, body)
+        response = await self._registrations.submit_action(request, "refunds", access, command, body)
         if response.status == HTTPStatus.ACCEPTED:
             raise Problem("outcome_unknown").retry_after(1)
         return json_response(await self._read_refunded(request))

@@ -65,7 +65,7 @@ class PaymentData(PersonalDataStore):
             if registration.external_ref
             and all(
                 payment.reference != registration.external_ref
-                for payment in statement_of(presence.entry.event, registration).arrivals
+                for payment in statement_of(presence.cached_event.event, registration).arrivals
             )
         ]
         erased.kept_references = list(dict.fromkeys(references)) or UNSET

@@ -11,7 +11,7 @@ from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
-from veltrix.ports.notification.notices import Deliveries, Delivery, Wanted
+from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeFilter
 from veltrix.ports.queries import EventView, Filter, Queries
 
 _Row = TypeVar("_Row")
@@ -66,5 +66,5 @@ def history_of(
     return rows_of(read_pages(partial(queries.history, event, person), -1, lambda row: row[0].offset))
 
 
-def all_deliveries(deliveries: Deliveries, wanted: Wanted) -> AsyncIterator[Delivery]:
+def all_deliveries(deliveries: Deliveries, wanted: NoticeFilter) -> AsyncIterator[Delivery]:
     return rows_of(read_pages(partial(deliveries.search, wanted), None, lambda row: row.place))

@@ -164,7 +164,7 @@ class RegistrationAccess:
     """
 
     registration: Registration
-    entry: CachedEvent
+    cached_event: CachedEvent
     holder: int | None = None
     link: str | None = None
     seat: int | None = None
@@ -210,37 +210,35 @@ class RegistrationAccess:
             envelope.version = self.registration.version
 
 
-def check_access_code(subject: RegistrationAccess, category: str) -> None:
+def check_access_code(access: RegistrationAccess, category: str) -> None:
     """Raise `Problem` if a move by link needs an access code that the registration does not have.
 
     The decider does not check this, because old logs have such moves, and must replay to the same result.
     """
-    spec = subject.entry.event.spec
+    spec = access.cached_event.event.spec
     if spec.codes_by_category:
         return  # the decider checks this case
-    code = spec.access_code(subject.registration.access_code)
+    code = spec.access_code(access.registration.access_code)
     if spec.access_codes and (code is None or not code.opens([category])):
         raise Problem(Refusal.ACCESS_CODE_INVALID.value)
 
 
-def _authorize_link(request: HttpRequest, subject: RegistrationAccess) -> RegistrationAccess:
-    """Return `subject` if the operation is open to this kind of link. Raises `Problem`."""
+def _authorize_link(request: HttpRequest, access: RegistrationAccess) -> RegistrationAccess:
+    """Return `access` if the operation is open to this kind of link. Raises `Problem`."""
     open_to = request.operation.open_to
     if not open_to:
         raise Problem("organizers_only")
-    if subject.seat is not None and Audience.GUEST not in open_to:
+    if access.seat is not None and Audience.GUEST not in open_to:
         raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-    return subject
+    return access
 
 
-def _restrict_to_ticket(
-    response: JsonResponse[Changed], subject: RegistrationAccess
-) -> JsonResponse[Changed]:
+def _restrict_to_ticket(response: JsonResponse[Changed], access: RegistrationAccess) -> JsonResponse[Changed]:
     """Remove other attendees' tickets from the response to a request by a single ticket's link."""
     if response.status == HTTPStatus.ACCEPTED:
         return response
     changed = msgspec.json.decode(response.body, type=Changed)
-    restrict_to_ticket(changed.registration, subject.seat or 0)
+    restrict_to_ticket(changed.registration, access.seat or 0)
     return json_response(changed, response.status, response.headers)
 
 
@@ -314,9 +312,9 @@ class RegistrationOperations:
         problems=BY_REF,
         returns="The registration",
     )
-    async def read(self, request: HttpRequest, subject: RegistrationAccess) -> JsonResponse[RegistrationView]:
+    async def read(self, request: HttpRequest, access: RegistrationAccess) -> JsonResponse[RegistrationView]:
         return json_response(
-            await self.view(subject, request.key), headers=[(b"etag", etag(subject.registration.version))]
+            await self.view(access, request.key), headers=[(b"etag", etag(access.registration.version))]
         )
 
     @change_operation(
@@ -335,30 +333,30 @@ class RegistrationOperations:
         body_required=False,
     )
     async def confirm(
-        self, request: HttpRequest, body: ConfirmBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: ConfirmBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         if body.external_ref is not None:
-            if subject.link is not None:
+            if access.link is not None:
                 raise Problem("organizers_only")
             faults = list(check_line("/external_ref", body.external_ref))
             if faults:
                 raise invalid_body(*faults)
-        command: Command = ConfirmHold(subject.registration.id, body.external_ref)
+        command: Command = ConfirmHold(access.registration.id, body.external_ref)
         if body.mail_code is not UNSET:
-            command = await self.confirmation_by_mail(subject, body.mail_code)
-        return await self.submit_action(request, "confirm", subject, command, body)
+            command = await self.confirmation_by_mail(access, body.mail_code)
+        return await self.submit_action(request, "confirm", access, command, body)
 
-    def is_mail_code(self, subject: RegistrationAccess, code: str) -> bool:
-        registration = subject.registration
+    def is_mail_code(self, access: RegistrationAccess, code: str) -> bool:
+        registration = access.registration
         expected = self._links.signer.mail_code(registration.id, registration.holder, registration.person)
-        return subject.seat is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
+        return access.seat is None and code.isascii() and hmac.compare_digest(code.lower(), expected)
 
-    async def confirmation_by_mail(self, subject: RegistrationAccess, code: str) -> ConfirmHold | VerifyEntry:
+    async def confirmation_by_mail(self, access: RegistrationAccess, code: str) -> ConfirmHold | VerifyEntry:
         """Build the confirmation command. Raises `Problem` unless the code is from the contact's mail."""
-        if not self.is_mail_code(subject, code):
+        if not self.is_mail_code(access, code):
             raise Problem("wrong_mail_code")
-        registration = subject.registration
-        mailbox = await self._submitter.origins.mailbox(subject.entry, registration)
+        registration = access.registration
+        mailbox = await self._submitter.origins.mailbox(access.cached_event, registration)
         if registration.entry is UNSET or is_provisional(registration):
             return ConfirmHold(registration.id, mailbox=mailbox)
         return VerifyEntry(registration.id, registration.person, mailbox)
@@ -378,18 +376,18 @@ class RegistrationOperations:
         body_required=False,
     )
     async def cancel(
-        self, request: HttpRequest, body: CancelBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: CancelBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        await self.check_cancellable_separately(subject)
+        await self.check_cancellable_separately(access)
         suspicious, conditional = body.suspicious or UNSET, body.unless_confirmed or UNSET
-        if (suspicious or conditional) and subject.link is not None:
+        if (suspicious or conditional) and access.link is not None:
             raise Problem("organizers_only")
-        if conditional and not await self._submitter.origins.can_verify(subject.entry):
+        if conditional and not await self._submitter.origins.can_verify(access.cached_event):
             raise Problem("no_mail_account")
         command = Cancel(
-            subject.registration.id, body.seat, suspicious=suspicious, unless_confirmed=conditional
+            access.registration.id, body.seat, suspicious=suspicious, unless_confirmed=conditional
         )
-        return await self.submit_action(request, "cancel", subject, command, body)
+        return await self.submit_action(request, "cancel", access, command, body)
 
     @change_operation(
         "move",
@@ -410,13 +408,13 @@ class RegistrationOperations:
         *UNPAID_REFUSALS,
     )
     async def move(
-        self, request: HttpRequest, body: MoveBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: MoveBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        if subject.link is not None:
-            check_access_code(subject, body.category)
-        origin = await self._submitter.origins.for_move(request, subject.entry, subject.registration)
-        command = Move(subject.registration.id, body.seat, body.category, origin, body.slot, body.together)
-        return await self.submit_action(request, "move", subject, command, body)
+        if access.link is not None:
+            check_access_code(access, body.category)
+        origin = await self._submitter.origins.for_move(request, access.cached_event, access.registration)
+        command = Move(access.registration.id, body.seat, body.category, origin, body.slot, body.together)
+        return await self.submit_action(request, "move", access, command, body)
 
     @change_operation(
         "addons",
@@ -435,10 +433,10 @@ class RegistrationOperations:
         "upgrade_in_progress",
     )
     async def choose_addon(
-        self, request: HttpRequest, body: AddOnBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: AddOnBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        command = ChooseAddOn(subject.registration.id, body.seat, body.category, body.slot)
-        return await self.submit_action(request, "addons", subject, command, body)
+        command = ChooseAddOn(access.registration.id, body.seat, body.category, body.slot)
+        return await self.submit_action(request, "addons", access, command, body)
 
     @change_operation(
         "transfer",
@@ -456,22 +454,22 @@ class RegistrationOperations:
         return await self.transfer_to(request, await self.resolve(request, former=True), body)
 
     async def transfer_to(
-        self, request: HttpRequest, subject: RegistrationAccess, body: TransferBody
+        self, request: HttpRequest, access: RegistrationAccess, body: TransferBody
     ) -> JsonResponse[Changed]:
         """Submit a transfer to the new holder in `body`. Raises `Problem` if their data is invalid."""
-        request_identity = self.build_request(request, "POST", "transfer", subject)
-        command = await self.transfer_command(subject, body, request_identity, self._locale(request, subject))
-        return await self.submit(request, request_identity, subject, command, body)
+        request_identity = self.build_request(request, "POST", "transfer", access)
+        command = await self.transfer_command(access, body, request_identity, self._locale(request, access))
+        return await self.submit(request, request_identity, access, command, body)
 
     async def transfer_command(
-        self, subject: RegistrationAccess, body: TransferBody, request: RequestIdentity, locale: str
+        self, access: RegistrationAccess, body: TransferBody, request: RequestIdentity, locale: str
     ) -> Transfer:
         """Build a transfer command with the new holder's encrypted data. Raises `Problem` if that data is
         invalid."""
         contact = body.contact
         faults = [
             *check_contact("/contact", contact, self._settings.current.private_domains),
-            *check_transferred_answers(subject.entry.event.spec, body.answers),
+            *check_transferred_answers(access.cached_event.event.spec, body.answers),
             *check_texts("/metadata", body.metadata),
         ]
         if faults:
@@ -482,14 +480,14 @@ class RegistrationOperations:
             tag_of(contact.locale or "") or locale,
             answers=body.answers,
             metadata=body.metadata,
-            of_contact=subject.link is not None and subject.seat is None and subject.as_contact,
+            of_contact=access.link is not None and access.seat is None and access.as_contact,
         )
-        event, registration = subject.entry.event, subject.registration
+        event, registration = access.cached_event.event, access.registration
         if body.seat is not None and await self.transfer_splits_off(
-            registration, body.seat, subject.entry.partition
+            registration, body.seat, access.cached_event.partition
         ):
             move_answers_to_ticket(person, event.spec.form)
-        command_id = self._submitter.command_id(request, subject.entry)
+        command_id = self._submitter.command_id(request, access.cached_event)
         form_version = event.spec.form.version
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         box = encrypt_person(
@@ -501,7 +499,7 @@ class RegistrationOperations:
             key_id,
             form_version,
         )
-        person_hash = subject.entry.hashes.person(canonical_email(contact.email) or "")
+        person_hash = access.cached_event.hashes.person(canonical_email(contact.email) or "")
         is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
         return Transfer(registration.id, person_hash, box, body.seat, invoiced=is_invoiced or UNSET)
 
@@ -524,10 +522,10 @@ class RegistrationOperations:
         "organizers_only",
     )
     async def extend(
-        self, request: HttpRequest, body: ExtendBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: ExtendBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         return await self.submit_action(
-            request, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body
+            request, "extend", access, ExtendHold(access.registration.id, body.ttl_s), body
         )
 
     @change_operation(
@@ -540,28 +538,28 @@ class RegistrationOperations:
         body_required=False,
     )
     async def release(
-        self, request: HttpRequest, body: ReleaseBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: ReleaseBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        return await self.submit_action(
-            request, "release", subject, ReleaseHold(subject.registration.id), body
-        )
+        return await self.submit_action(request, "release", access, ReleaseHold(access.registration.id), body)
 
-    async def view(self, subject: RegistrationAccess, key: ApiKey | None = None) -> RegistrationView:
+    async def view(self, access: RegistrationAccess, key: ApiKey | None = None) -> RegistrationView:
         """Return the registration with its decrypted personal data, limited to what the caller may see. With
         an organizer's `key`, it names the previous holders who paid."""
-        registration, event = subject.registration, subject.entry.event
+        registration, event = access.registration, access.cached_event.event
         waitlist_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
             waitlist_ahead = await self._ports.queries.waiting_ahead(registration)
-        ticket_signer = self._links.signer if subject.link is not None else None
+        ticket_signer = self._links.signer if access.link is not None else None
         out = add_details(
             registration_out(registration, ticket_signer, waitlist_ahead),
             registration,
             event.spec,
         )
-        add_addon_positions(out, await self._waitlists.addons_ahead(registration, subject.entry.partition))
+        add_addon_positions(
+            out, await self._waitlists.addons_ahead(registration, access.cached_event.partition)
+        )
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
-        if subject.link is None:
+        if access.link is None:
             statement = add_organizer_balance(out, event, registration)
             orders = [line.payment.payer for line in statement.payments]
             queries, vault = self._ports.queries, self._ports.vault
@@ -571,34 +569,34 @@ class RegistrationOperations:
         else:
             add_holder_balance(out, event, registration)
         row_out(out, decrypted)
-        if subject.seat is not None:
-            restrict_to_attendee(out, subject.seat, decrypted)
+        if access.seat is not None:
+            restrict_to_attendee(out, access.seat, decrypted)
         view = view_out(out)
         view.missing_answers = [
             MissingAnswer(question.key, seat)
             for question, seat in missing_answers(event, registration, decrypted, self._ports.clock.now_ms())
-            if subject.link is None or subject.seat == (seat if seat in decrypted.seats else None)
+            if access.link is None or access.seat == (seat if seat in decrypted.seats else None)
         ] or UNSET
-        view.join_url = join_url_for(event, registration, subject.seat) or UNSET
-        if subject.link is None and key is not None and registration.former_holders:
+        view.join_url = join_url_for(event, registration, access.seat) or UNSET
+        if access.link is None and key is not None and registration.former_holders:
             orders = [former.order for former in registration.former_holders]
             people = await previous_holders(self._ports.queries, self._ports.vault, key, registration, orders)
             view.former_holders = [
                 FormerHolderOut(order, person.name, person.email) for order, person in people.items()
             ]
-        if subject.seat is not None:
-            view.link, view.url = subject.link or "", self._links.page(subject.link or "")
-        elif subject.link is not None:
+        if access.seat is not None:
+            view.link, view.url = access.link or "", self._links.page(access.link or "")
+        elif access.link is not None:
             hide_other_attendees(out, decrypted, registration)
             for index, ticket in enumerate(registration.seats):
                 if decrypted.person and is_missing_details(
-                    registration, index, decrypted.person, subject.entry.event.spec
+                    registration, index, decrypted.person, access.cached_event.event.spec
                 ):
                     out.seats[index].claim_link = self._links.signer.ticket_link(
                         registration.id, ticket.number, ticket.holder
                     )
             hide_former_tickets(out, registration)
-            view.link, view.url = subject.link, self._links.page(subject.link)
+            view.link, view.url = access.link, self._links.page(access.link)
         return view
 
     async def resolve(self, request: HttpRequest, *, former: bool = False) -> RegistrationAccess:
@@ -644,18 +642,18 @@ class RegistrationOperations:
         cached_event = await self._event_cache.find(registration.event)
         return RegistrationAccess(registration, cached_event, former.holder, text, former_holder=former)
 
-    async def check_cancellable_separately(self, subject: RegistrationAccess) -> None:
+    async def check_cancellable_separately(self, access: RegistrationAccess) -> None:
         """Raise `Problem` if the contact tries to cancel one occurrence of a course, which can only be
         cancelled as a whole. A rescheduled occurrence with a right to a full refund is exempt."""
         if (
-            subject.link is None
-            or subject.seat is not None
-            or await self._series_reader.is_sold_individually(subject.entry.event)
+            access.link is None
+            or access.seat is not None
+            or await self._series_reader.is_sold_individually(access.cached_event.event)
         ):
             return
-        if may_return_moved(subject.entry.event.spec, subject.registration, self._ports.clock.now_ms()):
+        if may_return_moved(access.cached_event.event.spec, access.registration, self._ports.clock.now_ms()):
             return
-        booking = await self._booked_occurrences.occurrences_of(subject.registration)
+        booking = await self._booked_occurrences.occurrences_of(access.registration)
         if sum(occurrence.registration.status in ACTIVE for occurrence in booking) > 1:
             raise Problem("only_together")
 
@@ -663,7 +661,7 @@ class RegistrationOperations:
         """Resolve the link in the path of a web page, and limit the page to the event's languages. Raises
         `Problem`."""
         subject = await self._resolve_authorized(request, request.params["link"])
-        request.use_event_languages(subject.entry.event.spec)
+        request.use_event_languages(subject.cached_event.event.spec)
         return subject
 
     async def _resolve_ticket_link(self, text: str) -> RegistrationAccess:
@@ -743,55 +741,55 @@ class RegistrationOperations:
         )
 
     async def submit_action(
-        self, request: HttpRequest, name: str, subject: RegistrationAccess, command: Command, body: object
+        self, request: HttpRequest, name: str, access: RegistrationAccess, command: Command, body: object
     ) -> JsonResponse[Changed]:
         """Submit the command of the route POST /v1/registrations/{ref}/`name`, and respond with its
         decision."""
         return await self.submit(
-            request, self.build_request(request, "POST", name, subject), subject, command, body
+            request, self.build_request(request, "POST", name, access), access, command, body
         )
 
     def build_request(
-        self, request: HttpRequest, method: str, name: str, subject: RegistrationAccess
+        self, request: HttpRequest, method: str, name: str, access: RegistrationAccess
     ) -> RequestIdentity:
         """Return the identity of a request about this registration, from which its command id is derived."""
         path = "/v1/registrations/{ref}" + (f"/{name}" if name else "")
-        return self._submitter.request(request, f"{method} {path}", subject.link)
+        return self._submitter.request(request, f"{method} {path}", access.link)
 
     async def submit(
         self,
         request: HttpRequest,
         identity: RequestIdentity,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         command: Command,
         body: object,
     ) -> JsonResponse[Changed]:
         """Submit the command and respond with its decision. If-Match is compared with the version that was
         read."""
-        registration = subject.registration
+        registration = access.registration
         content = fingerprint_content((identity.route, registration.id), body)
-        envelope = self._submitter.envelope(identity, subject.entry, command, content)
-        subject.add_preconditions(envelope)
-        await self._check_if_match(request, subject, envelope)
-        await self._submitter.mail_limit.check_change(envelope, subject.entry.event, registration)
+        envelope = self._submitter.envelope(identity, access.cached_event, command, content)
+        access.add_preconditions(envelope)
+        await self._check_if_match(request, access, envelope)
+        await self._submitter.mail_limit.check_change(envelope, access.cached_event.event, registration)
         await self._submitter.announcer.announce(envelope.organizer, registration, command)
         response = await self._submitter.submit(
-            request, identity, envelope, subject.entry.partition, subject.location
+            request, identity, envelope, access.cached_event.partition, access.location
         )
-        return response if subject.seat is None else _restrict_to_ticket(response, subject)
+        return response if access.seat is None else _restrict_to_ticket(response, access)
 
     async def _check_if_match(
-        self, request: HttpRequest, subject: RegistrationAccess, envelope: Envelope
+        self, request: HttpRequest, access: RegistrationAccess, envelope: Envelope
     ) -> None:
         """Raise `Problem` if If-Match does not match, unless this request was already decided."""
         accepted_versions = request.if_match()
-        if accepted_versions is None or subject.holder not in (None, subject.registration.holder):
+        if accepted_versions is None or access.holder not in (None, access.registration.holder):
             return  # the decider refuses previous holders, who must not learn the version
-        if subject.registration.version in accepted_versions:
-            envelope.version = subject.registration.version  # it must still match when decided
+        if access.registration.version in accepted_versions:
+            envelope.version = access.registration.version  # it must still match when decided
             return
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem("precondition_failed")
 
-    def _locale(self, request: HttpRequest, subject: RegistrationAccess) -> str:
-        return preferred_locale(request.headers.get(b"accept-language"), subject.entry.event.spec.title)
+    def _locale(self, request: HttpRequest, access: RegistrationAccess) -> str:
+        return preferred_locale(request.headers.get(b"accept-language"), access.cached_event.event.spec.title)

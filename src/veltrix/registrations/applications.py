@@ -72,15 +72,15 @@ class ApplicationOperations:
         body_required=False,
     )
     async def approve(
-        self, request: HttpRequest, body: ApproveBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: ApproveBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        registration = subject.registration
+        registration = access.registration
         command = Approve(registration.id)
         if registration.status is RegistrationStatus.DECLINED:
             if None in await decrypt_payloads(self._vault, registration.event, [registration.box]):
                 raise Problem("person_erased")
             command = Approve(registration.id, registration.person)
-        return await self._registrations.submit_action(request, "approve", subject, command, body)
+        return await self._registrations.submit_action(request, "approve", access, command, body)
 
     @change_operation(
         "decline",
@@ -92,27 +92,27 @@ class ApplicationOperations:
         body_required=False,
     )
     async def decline(
-        self, request: HttpRequest, body: DeclineBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: DeclineBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        identity = self._registrations.build_request(request, "POST", "decline", subject)
+        identity = self._registrations.build_request(request, "POST", "decline", access)
         note = sanitize_multiline(body.note).strip()
-        payload = await self._with_note(subject, identity, note) if note else None
-        command = Decline(subject.registration.id, subject.registration.person, payload)
-        return await self._registrations.submit(request, identity, subject, command, body)
+        payload = await self._with_note(access, identity, note) if note else None
+        command = Decline(access.registration.id, access.registration.person, payload)
+        return await self._registrations.submit(request, identity, access, command, body)
 
     async def _with_note(
-        self, subject: RegistrationAccess, identity: RequestIdentity, note: str
+        self, access: RegistrationAccess, identity: RequestIdentity, note: str
     ) -> EncryptedPayload | None:
         """Re-encrypt the applicant's data with the note, so that both are exported and erased together.
 
         Return None if the applicant's data has already been erased.
         """
-        event_id, old_payload = subject.entry.event.id, subject.registration.box
+        event_id, old_payload = access.cached_event.event.id, access.registration.box
         (person,) = await decrypt_payloads(self._vault, event_id, [old_payload])
         if person is None:
             return None
         person.decline_note = note
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        command_id = self._submitter.command_id(identity, subject.entry)
+        command_id = self._submitter.command_id(identity, access.cached_event)
         return encrypt_person(person, key, nonce, event_id, command_id, key_id, old_payload.form_version)

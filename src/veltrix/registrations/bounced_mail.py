@@ -10,7 +10,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
-from veltrix.ports.notification.notices import Delivery, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason
 from veltrix.ports.people_search import (
     Counts,
@@ -67,7 +67,7 @@ class BounceAwarePeopleSearch:
         in a ticket draw are included until the draw starts, because correcting the address still lets them
         take part.
         """
-        query = Wanted(event=event, statuses=_UNDELIVERABLE)
+        query = NoticeFilter(event=event, statuses=_UNDELIVERABLE)
         failed = await self._ports.deliveries.search(query, None, limits.RETURNED_MAILS_READ)
         failed += await self._late_bounces(event)
         recipients: dict[str, set[str]] = {}
@@ -107,5 +107,7 @@ class BounceAwarePeopleSearch:
             cursor = page[-1].address, page[-1].category
         ids = tuple(filter(None, notice_ids))[: limits.RETURNED_MAILS_READ]
         return (
-            await self._ports.deliveries.search(Wanted(event=event, ids=ids), None, len(ids)) if ids else []
+            await self._ports.deliveries.search(NoticeFilter(event=event, ids=ids), None, len(ids))
+            if ids
+            else []
         )

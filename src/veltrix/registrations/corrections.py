@@ -200,34 +200,38 @@ class CorrectionOperations:
         ),
     )
     async def change(
-        self, request: HttpRequest, body: ChangeBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: ChangeBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         """Apply the changes to the decrypted data, and encrypt it again."""
-        request_identity = self._registrations.build_request(request, "PATCH", "", subject)
+        request_identity = self._registrations.build_request(request, "PATCH", "", access)
         changes = (
-            _differences(body, (await self._registrations.view(subject)).registration) if body.id else body
+            _differences(body, (await self._registrations.view(access)).registration) if body.id else body
         )
-        command = await self.build_command(changes, subject, request_identity)
-        async with self.following.propagating(request.key, subject.registration, command):
-            return await self._registrations.submit(request, request_identity, subject, command, body)
+        command = await self.build_command(changes, access, request_identity)
+        async with self.following.propagating(request.key, access.registration, command):
+            return await self._registrations.submit(request, request_identity, access, command, body)
 
     async def build_command(
-        self, body: ChangeBody, subject: RegistrationAccess, request: RequestIdentity
+        self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity
     ) -> ChangeAnswers | Transfer:
         """Build the command for the changes: a `Transfer` if the contact's address is corrected, otherwise
         `ChangeAnswers`. Raises `Problem`."""
         body = sanitize_body(body)
         if body.former_holder is not UNSET:
-            return await self._build_former_holder_command(body, body.former_holder, subject, request)
-        (decrypted,) = await decrypt_registrations(self._vault, [subject.registration])
-        if subject.link is not None and subject.registration.approved and _renames(body, subject, decrypted):
+            return await self._build_former_holder_command(body, body.former_holder, access, request)
+        (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
+        if access.link is not None and access.registration.approved and _renames(body, access, decrypted):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        body = await self._accept_answers(body, subject, request, decrypted)
-        if subject.seat is not None:
-            return await self._build_guest_command(body, subject, request, decrypted.seats.get(subject.seat))
+        body = await self._accept_answers(body, access, request, decrypted)
+        if access.seat is not None:
+            return await self._build_guest_command(body, access, request, decrypted.seats.get(access.seat))
         if decrypted.person is None:
             raise Problem("person_erased")
-        form, version, old_person = subject.entry.event.spec.form, decrypted.form_version, decrypted.person
+        form, version, old_person = (
+            access.cached_event.event.spec.form,
+            decrypted.form_version,
+            decrypted.person,
+        )
         answers_changed = (
             body.form_version is not None or body.answers or any(change.answers for change in body.seats)
         )
@@ -235,56 +239,56 @@ class CorrectionOperations:
             version = body.form_version or (version if version >= form.min_version else form.version)
             if version == form.version != decrypted.form_version:
                 old_person = _drop_obsolete_answers(old_person, form)
-        person = self._apply_changes(body, old_person, subject, version if answers_changed else None)
+        person = self._apply_changes(body, old_person, access, version if answers_changed else None)
         if not same_email(person.email, old_person.email):
-            return await self._build_correction(person, version, subject, request)
-        payload = await self._encrypt(person, version, subject, request)
+            return await self._build_correction(person, version, access, request)
+        payload = await self._encrypt(person, version, access, request)
         # Without changed answers, the form version cannot be outdated.
         checked_version = version if answers_changed else form.version
-        return ChangeAnswers(subject.registration.id, subject.registration.person, payload, checked_version)
+        return ChangeAnswers(access.registration.id, access.registration.person, payload, checked_version)
 
     async def _accept_answers(
-        self, body: ChangeBody, subject: RegistrationAccess, request: RequestIdentity, data: PersonalData
+        self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity, data: PersonalData
     ) -> ChangeBody:
         """Check the limits of the new answers, and attach their files. Raises `Problem`."""
-        event, ticket_answers = subject.entry.event, (change.answers for change in body.seats)
+        event, ticket_answers = access.cached_event.event, (change.answers for change in body.seats)
         if faults := [*check_limits(event.spec.form, event.spec.starts_local, body.answers, ticket_answers)]:
             raise invalid_body(*faults)
-        files = requested_files(event.spec.form, subject.registration, data)
-        readable_files = {file.answer for file in files if subject.may_read(file)}
-        command_id = self._submitter.command_id(request, subject.entry)
+        files = requested_files(event.spec.form, access.registration, data)
+        readable_files = {file.answer for file in files if access.may_read(file)}
+        command_id = self._submitter.command_id(request, access.cached_event)
         return await self._files.attach(event, command_id, body, readable_files)
 
     async def _build_correction(
-        self, person: Person, version: int, subject: RegistrationAccess, request: RequestIdentity
+        self, person: Person, version: int, access: RegistrationAccess, request: RequestIdentity
     ) -> Transfer:
         """Build the command that corrects the contact's address.
 
         Organizers may do so in any status, because money can arrive at any time, and whoever has the link can
         name the refund account.
         """
-        occurrence = BookedOccurrence(subject.registration, subject.entry.event)
+        occurrence = BookedOccurrence(access.registration, access.cached_event.event)
         in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
         person.listed = occurrence.is_event_cancelled  # mail the new link without a confirmation
-        mailbox = subject.entry.hashes.origin(mailbox_of(person.email))
+        mailbox = access.cached_event.hashes.origin(mailbox_of(person.email))
         return Transfer(
-            subject.registration.id,
-            subject.entry.hashes.person(canonical_email(person.email) or ""),
-            await self._encrypt(person, version, subject, request),
+            access.registration.id,
+            access.cached_event.hashes.person(canonical_email(person.email) or ""),
+            await self._encrypt(person, version, access, request),
             corrects=True,
             follows=in_any_status or UNSET,
-            mailbox=mailbox if subject.registration.entry else UNSET,
+            mailbox=mailbox if access.registration.entry else UNSET,
         )
 
     async def _build_former_holder_command(
         self,
         body: ChangeBody,
         change: FormerHolderChange,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         request: RequestIdentity,
     ) -> Transfer:
-        registration = subject.registration
-        if subject.link is not None:
+        registration = access.registration
+        if access.link is not None:
             raise Problem("organizers_only")
         former = next(
             (former for former in registration.former_holders or () if former.order == change.order), None
@@ -304,31 +308,33 @@ class CorrectionOperations:
         person.email = cleaned_email(change.email)
         return Transfer(
             registration.id,
-            subject.entry.hashes.person(canonical_email(person.email) or ""),
-            await self._encrypt(person, former.box.form_version, subject, request),
+            access.cached_event.hashes.person(canonical_email(person.email) or ""),
+            await self._encrypt(person, former.box.form_version, access, request),
             corrects=True,
             order=former.order,
         )
 
     async def _encrypt(
-        self, person: Person, form_version: int, subject: RegistrationAccess, request: RequestIdentity
+        self, person: Person, form_version: int, access: RegistrationAccess, request: RequestIdentity
     ) -> EncryptedPayload:
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        command_id = self._submitter.command_id(request, subject.entry)
-        return encrypt_person(person, key, nonce, subject.entry.event.id, command_id, key_id, form_version)
+        command_id = self._submitter.command_id(request, access.cached_event)
+        return encrypt_person(
+            person, key, nonce, access.cached_event.event.id, command_id, key_id, form_version
+        )
 
     async def _build_guest_command(
         self,
         body: ChangeBody,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         request: RequestIdentity,
         old_person: Person | None,
     ) -> ChangeAnswers:
         """Build the command for a change through the link of a single ticket, which affects only its
         attendee's data."""
-        cached_event, ticket_number = subject.entry, subject.seat or 0
-        is_claiming = subject.is_unclaimed
+        cached_event, ticket_number = access.cached_event, access.seat or 0
+        is_claiming = access.is_unclaimed
         if old_person is None and not is_claiming:
             raise Problem("person_erased")
         form, contact = cached_event.event.spec.form, body.contact or ContactChange()
@@ -355,7 +361,7 @@ class CorrectionOperations:
         record_permissions(new_person, form, form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
         if body.answers or is_claiming:
-            ticket_types = subject.registration.ticket_types_of(ticket_number)
+            ticket_types = access.registration.ticket_types_of(ticket_number)
             form_with_old_choices = form.with_choices(chosen_keys([old_person.answers]))
             answers = _answers_to_validate(
                 form, QuestionScope.SEAT, new_person.answers, old_person.answers, ticket_types
@@ -369,18 +375,18 @@ class CorrectionOperations:
             ]
         if faults:
             raise invalid_body(*faults)
-        payload = await self._encrypt(new_person, form.version, subject, request)
+        payload = await self._encrypt(new_person, form.version, access, request)
         # The key belongs to the attendee, so that erasing the contact does not destroy it.
         person_hash = cached_event.hashes.person(canonical_email(old_person.email) or "")
-        return ChangeAnswers(subject.registration.id, person_hash, payload, form.version)
+        return ChangeAnswers(access.registration.id, person_hash, payload, form.version)
 
     async def build_guest_email_command(
-        self, subject: RegistrationAccess, number: int, email: str, request: RequestIdentity
+        self, access: RegistrationAccess, number: int, email: str, request: RequestIdentity
     ) -> tuple[RegistrationAccess, ChangeAnswers]:
         """Build the command with which the contact corrects a guest's e-mail address, and the access with
         which to submit it on the guest's behalf. Raises `Problem`."""
-        cached_event = subject.entry
-        (decrypted,) = await decrypt_registrations(self._vault, [subject.registration])
+        cached_event = access.cached_event
+        (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
         old_person = decrypted.seats.get(number)
         if old_person is None:
             raise Problem("person_erased")
@@ -391,28 +397,28 @@ class CorrectionOperations:
         await self._submitter.gateway.require_rules(cached_event.partition, Since.GUEST_ADDRESSES)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         version = cached_event.event.spec.form.version
-        payload = await self._encrypt(new_person, version, subject, request)
-        ticket = next(candidate for candidate in subject.registration.seats if candidate.number == number)
+        payload = await self._encrypt(new_person, version, access, request)
+        ticket = next(candidate for candidate in access.registration.seats if candidate.number == number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
-        change = ChangeAnswers(subject.registration.id, person_hash, payload, version)
-        return replace(subject, holder=ticket.holder, seat=number), change
+        change = ChangeAnswers(access.registration.id, person_hash, payload, version)
+        return replace(access, holder=ticket.holder, seat=number), change
 
     def _now(self) -> str:
         return format_timestamp(self._clock.now_ms())
 
     def _apply_changes(
-        self, body: ChangeBody, old_person: Person, subject: RegistrationAccess, version: int | None
+        self, body: ChangeBody, old_person: Person, access: RegistrationAccess, version: int | None
     ) -> Person:
         """Return the validated personal data after the change, or raise `Problem`.
 
         `version` is the form version, or None if no answer changed.
         """
-        registration, form = subject.registration, subject.entry.event.spec.form
+        registration, form = access.registration, access.cached_event.event.spec.form
         contact = body.contact or ContactChange()
         faults: list[FieldFault] = []
         email = old_person.email
         if contact.email is not None and not same_email(contact.email, old_person.email):
-            if subject.link is not None:
+            if access.link is not None:
                 faults.append(FieldFault("/contact/email", "email_fixed"))
             else:
                 email = cleaned_email(contact.email)
@@ -435,7 +441,7 @@ class CorrectionOperations:
         attendees = _padded(old_person.attendees, ticket_count)
         ticket_answers = _padded(old_person.seat_answers, ticket_count)
         for index, change in enumerate(body.seats):
-            faults += self._change_ticket(f"/seats/{index}", change, subject, attendees, ticket_answers)
+            faults += self._change_ticket(f"/seats/{index}", change, access, attendees, ticket_answers)
         new_person.attendees = attendees if any(attendees) else []
         new_person.seat_answers = ticket_answers if any(ticket_answers) else []
         record_permissions(new_person, form, version or form.version, self._now())
@@ -453,14 +459,14 @@ class CorrectionOperations:
         self,
         pointer: str,
         change: SeatChange,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         attendees: list[Attendee | None],
         answers: list[dict[str, FormAnswer] | None],
     ) -> list[FieldFault]:
         """Apply one ticket's change to `attendees` and `answers` in place, and return its validation
         errors.
         """
-        registration, form = subject.registration, subject.entry.event.spec.form
+        registration, form = access.registration, access.cached_event.event.spec.form
         indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
         if not indexes or registration.seats[indexes[0]].box is not None:
             return [FieldFault(f"{pointer}/number", "no_id")]
@@ -508,9 +514,9 @@ def _edited(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) -> bool:
+def _renames(body: ChangeBody, access: RegistrationAccess, data: PersonalData) -> bool:
     """Return whether the change replaces an existing name. Naming an unnamed companion does not count."""
-    contact, tickets = data.person, subject.registration.seats
+    contact, tickets = data.person, access.registration.seats
     attendees = dict(
         zip((ticket.number for ticket in tickets), contact.attendees if contact else (), strict=False)
     )
@@ -522,7 +528,7 @@ def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) 
     }
     if contact is not None:
         names = {None: contact.name, tickets[0].number: contact.name} | names
-    new_names = {} if body.contact is None or body.contact.name is None else {subject.seat: body.contact.name}
+    new_names = {} if body.contact is None or body.contact.name is None else {access.seat: body.contact.name}
     for change in body.seats:
         if change.attendee is not UNSET:
             new_names[change.number] = change.attendee.name if change.attendee else names.get(None, "")
@@ -606,7 +612,7 @@ def _answers_to_validate(
     scope: QuestionScope,
     new_answers: Mapping[str, FormAnswer],
     old_answers: Mapping[str, FormAnswer],
-    categories: Collection[str] = (),
+    ticket_types: Collection[str] = (),
 ) -> dict[str, FormAnswer]:
     """Return the answers that need validation.
 
@@ -615,7 +621,7 @@ def _answers_to_validate(
     current_keys = {
         question.key
         for question in form.questions
-        if question.scope is scope and (not categories or is_asked(question, categories))
+        if question.scope is scope and (not ticket_types or is_asked(question, ticket_types))
     }
     return {
         key: answer

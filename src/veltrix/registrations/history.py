@@ -59,7 +59,13 @@ from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.log import Log
-from veltrix.ports.notification.notices import NOTHING_TO_PAY, Deliveries, Delivery, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import (
+    NOTHING_TO_PAY,
+    Deliveries,
+    Delivery,
+    NoticeFilter,
+    NoticeStatus,
+)
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
 from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, AuditLogRecord
@@ -198,8 +204,8 @@ class HistoryOperations:
         returns="The history, newest first",
         problems=(*BY_REF, "organizers_only"),
     )
-    async def read(self, subject: RegistrationAccess) -> History:
-        registration, event = subject.registration, subject.entry.event
+    async def read(self, access: RegistrationAccess) -> History:
+        registration, event = access.registration, access.cached_event.event
         organizer = event.organizer
         await self._audit_log.flush()  # flush this process's pending entries
         deliveries = await self._load_deliveries(registration)
@@ -231,7 +237,7 @@ class HistoryOperations:
 
     async def _load_deliveries(self, registration: Registration) -> list[Delivery]:
         """Return the deliveries of all notices about a registration: mails and webhooks."""
-        query = Wanted(registration=registration.id)
+        query = NoticeFilter(registration=registration.id)
         return await self._deliveries.search(query, None, limits.HISTORY_MAX_ROWS)
 
     async def _load_facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:

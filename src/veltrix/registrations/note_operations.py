@@ -77,8 +77,8 @@ class NoteOperations:
         returns="The note; empty if there is none",
         problems=(*BY_REF, "organizers_only"),
     )
-    async def read(self, subject: RegistrationAccess) -> JsonResponse[NoteOut]:
-        return _note_response(await self._load_note(subject))
+    async def read(self, access: RegistrationAccess) -> JsonResponse[NoteOut]:
+        return _note_response(await self._load_note(access))
 
     @Operation(
         "PATCH",
@@ -103,7 +103,7 @@ class NoteOperations:
         if faults:
             raise invalid_body(*faults)
         subject, accepted_versions = await self._registrations.resolve(request), request.if_match()
-        organizer, author = subject.entry.event.organizer, await self._actors.name(key.id)
+        organizer, author = subject.cached_event.event.organizer, await self._actors.name(key.id)
         for _ in range(_MAX_ATTEMPTS):
             current = await self._load_note(subject)
             if accepted_versions is not None and current.number not in accepted_versions:
@@ -124,9 +124,9 @@ class NoteOperations:
                 return _note_response(saved)
         raise Problem("unavailable").retry_after(1)  # every attempt lost to a concurrent change
 
-    async def _load_note(self, subject: RegistrationAccess) -> NoteChange:
-        registration_id = subject.registration.id
-        notes = await self._notes.latest(subject.entry.event.organizer, [registration_id])
+    async def _load_note(self, access: RegistrationAccess) -> NoteChange:
+        registration_id = access.registration.id
+        notes = await self._notes.latest(access.cached_event.event.organizer, [registration_id])
         return notes.get(registration_id) or NoteChange(registration_id, Note())
 
 

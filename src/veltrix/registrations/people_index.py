@@ -456,7 +456,9 @@ def _seated_at(entries: Iterable[_IndexEntry], text: str) -> set[str]:
     return {
         entry.registration.id
         for entry in entries
-        for seat in (key.replace(TABLE_MARK, "").casefold() for key in entry.registration.spots().values())
+        for seat in (
+            key.replace(TABLE_MARK, "").casefold() for key in entry.registration.reserved_seats().values()
+        )
         if f"/{seat}".endswith(suffix) or f"/{seat.rpartition('/')[0]}/".endswith(suffix)
     }
 

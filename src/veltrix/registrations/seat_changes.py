@@ -51,11 +51,11 @@ class SeatChanges:
         operation_id="changeSpots",
     )
     async def change(
-        self, request: HttpRequest, body: SpotsBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: SpotsBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
         ticket_numbers, seat_keys = (
             tuple(choice.seat for choice in body.seats),
             tuple(choice.spot for choice in body.seats),
         )
-        command = ChangeSeats(subject.registration.id, ticket_numbers, seat_keys)
-        return await self._registrations.submit_action(request, "spots", subject, command, body)
+        command = ChangeSeats(access.registration.id, ticket_numbers, seat_keys)
+        return await self._registrations.submit_action(request, "spots", access, command, body)

@@ -132,20 +132,20 @@ class TransferOfferOperations:
             "upgrade_in_progress",
         ),
     )
-    async def create(self, body: OfferBody, subject: RegistrationAccess) -> Created[OfferMade]:
-        offer = await self.build_offer(subject, body.seat)
+    async def create(self, body: OfferBody, access: RegistrationAccess) -> Created[OfferMade]:
+        offer = await self.build_offer(access, body.seat)
         return created_response(offer, f"/v1/offers/{offer.offer}")
 
-    async def build_offer(self, subject: RegistrationAccess, number: int) -> OfferMade:
+    async def build_offer(self, access: RegistrationAccess, number: int) -> OfferMade:
         """Sign an offer for the ticket with this number. Raises `Problem` if it cannot be transferred."""
-        registration = subject.registration
-        if subject.link is not None and not may_transfer(subject.entry.event.spec, registration, number):
+        registration = access.registration
+        if access.link is not None and not may_transfer(access.cached_event.event.spec, registration, number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         ticket = transferable_ticket(registration, number)
-        if subject.seat not in (None, number):
+        if access.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         until_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
-        by_contact = subject.link is not None and subject.seat is None
+        by_contact = access.link is not None and access.seat is None
         token = self._links.signer.offer(
             registration.id, number, (registration.holder, ticket.holder), until_h, by_contact=by_contact
         )
@@ -224,7 +224,7 @@ class TransferOfferOperations:
     async def describe_offer(self, token: str, language: str) -> OfferOut:
         """Return the offer as its recipient sees it. Raises `Problem` offer_over."""
         subject, ticket = await self.resolve_offer(token)
-        registration, spec = subject.registration, subject.entry.event.spec
+        registration, spec = subject.registration, subject.cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
         offered_by_contact = ticket.box is None or subject.as_contact
         holder = (
@@ -233,14 +233,14 @@ class TransferOfferOperations:
         offered_tickets = []
         for candidate in registration.active_tickets():
             if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
-                ticket_type = spec.category(candidate.category)
+                ticket_type = spec.ticket_type(candidate.category)
                 title = candidate.category if ticket_type is None else ticket_type.title.best(language)
                 offered_tickets.append(
                     OfferedSeat(candidate.category, title, Price(candidate.price_minor, candidate.currency))
                 )
         offer = self._links.signer.read_offer(token)
         assert offer is not None, "resolve_offer accepted the token"
-        event = subject.entry.event
+        event = subject.cached_event.event
         return OfferOut(
             event_out(event, self._links.event_page(event.id)),
             None if holder is None else holder.name,
@@ -253,7 +253,7 @@ class TransferOfferOperations:
         response. Raises `Problem` offer_over for any other request."""
         subject, ticket = await self.resolve_offer(request.params["offer"], taken=True)
         request_identity = self._registrations.build_request(request, "POST", "transfer", subject)
-        command_id = self._submitter.command_id(request_identity, subject.entry)
+        command_id = self._submitter.command_id(request_identity, subject.cached_event)
         if await self._queries.decision(command_id) is None:
             raise Problem("offer_over")
         return subject, ticket

@@ -557,7 +557,7 @@ def add_details(
         until = format_timestamp(valid_until_ms(spec, registration))
         body.card = CardLeft(visits_of(spec, registration), visits_left(spec, registration), until)
     if spec is not None and (hall := hall_of(spec)):
-        body.seated_apart = len(hall.groups(registration.spots().values())) > 1
+        body.seated_apart = len(hall.groups(registration.reserved_seats().values())) > 1
     if registration.visit is not UNSET:
         body.booked_with = registration.visit.card
     body.changed_at = format_timestamp(registration.changed_ms)

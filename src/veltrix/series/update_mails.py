@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.mail.announcements import OwnMove, changes_since, own_moves
+from veltrix.domain.mail.announcements import ScheduleMove, changes_since, schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import full_refund_for
@@ -108,7 +108,7 @@ class SeriesUpdateMails:
         once: str,
     ) -> None:
         """Send the mail, unless the address has bounced or is suppressed."""
-        if await self._mail_reach.mail_trouble(organizer, email) in (
+        if await self._mail_reach.delivery_problem(organizer, email) in (
             DeliveryProblem.RETURNED,
             DeliveryProblem.OFF,
         ):
@@ -145,15 +145,15 @@ def _shared_change(occurrences: Sequence[AttendeeOccurrence], fmt: Formatter) ->
     """Describe the change to the first occurrence. For later occurrences, the mail lists the new times."""
     event = occurrences[0].view.event
     return change_text(
-        changes_since(event, event.version), event.spec, fmt.language, fmt, _own_moves(occurrences[0])
+        changes_since(event, event.version), event.spec, fmt.language, fmt, _moved_slots(occurrences[0])
     )
 
 
-def _own_moves(occurrence: AttendeeOccurrence) -> Sequence[OwnMove]:
+def _moved_slots(occurrence: AttendeeOccurrence) -> Sequence[ScheduleMove]:
     """Return the attendee's time slots that were moved, if their tickets are valid only during time slots."""
     event = occurrence.view.event
     schedule = party_schedule(event.spec, occurrence.registration)
-    return own_moves(event, schedule, event.version) if slots_span(schedule) else ()
+    return schedule_moves(event, schedule, event.version) if slots_span(schedule) else ()
 
 
 def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
@@ -180,7 +180,7 @@ def _changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrenc
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
     before = occurrence.before
-    if moves := _own_moves(occurrence):
+    if moves := _moved_slots(occurrence):
         spec, before = spec.on_day(moves[0].new), moves[0].old.starts_local
     card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(

@@ -33,7 +33,7 @@ from veltrix.domain.events.event import Event, EventSpec, EventStatus, OfSeries,
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.encoding.encryption import KeyedHashes, Person, PersonalData
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.formatting.sanitizing import sanitize_line
@@ -212,8 +212,8 @@ def changed_fields(series: Series, occurrence: Occurrence, view: EventView, hash
     )
     template_spec, _ = parse_event_spec(body, hashes)
     current_spec = _with_code_texts(view.event, series, hashes).spec
-    if spanning(template_spec).ends_local == current_spec.ends_local:
-        template_spec = spanning(template_spec)
+    if extended_to_last_slot(template_spec).ends_local == current_spec.ends_local:
+        template_spec = extended_to_last_slot(template_spec)
     template_body = editable_fields(replace(view.event, spec=template_spec))
     names = [field.name for field in fields_of(EventSpec) if field.name not in _PER_OCCURRENCE_FIELDS]
     changed = [

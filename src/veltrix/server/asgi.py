@@ -38,9 +38,9 @@ from veltrix.web.shared_content import REPEATABLE
 from veltrix.web.url_repair import API, repair_url
 
 _log = get_logger("registration")
-_FILES: Final = frozenset({"/assets/{name}", "/r/worker.js"})
+_STATIC_ROUTES: Final = frozenset({"/assets/{name}", "/r/worker.js"})
 """Static file routes. They skip the intake queue: their page has already waited, and they are in memory."""
-_FIRST_PAGES: Final = frozenset({"/e/{event}", "/e/{organizer}/{slug}", "/series/{organizer}/{name}"})
+_LANDING_ROUTES: Final = frozenset({"/e/{event}", "/e/{organizer}/{slug}", "/series/{organizer}/{name}"})
 _ORDER_PAGE: Final = "/r/{link}"
 
 
@@ -87,7 +87,7 @@ class App:
             scope, endpoint, params = self._route(scope)
             operation = endpoint.operations.get(scope["method"])
             is_other = operation is None or not operation.queued
-            await self._wait_to_be_read(scope, endpoint.path, params, is_other=is_other)
+            await self._wait_in_intake_queue(scope, endpoint.path, params, is_other=is_other)
             random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
             request = HttpRequest(
                 scope, receive, params, random_hex[:32], f"00-{random_hex[:32]}-{random_hex[32:]}-00"
@@ -124,7 +124,7 @@ class App:
                 return
             if isinstance(response, HttpResponse):
                 response = self._finish(request, response)
-            if endpoint.path in _FILES and operation is not None:
+            if endpoint.path in _STATIC_ROUTES and operation is not None:
                 await self._allow_repeats(request, operation, response.status, send)
             await response.send(request, send)
             ended_s = now()
@@ -169,12 +169,12 @@ class App:
         self._meters.answered(operation.path, "GET", status, 0.0)
         return self._random_bytes.token(16).hex().encode()
 
-    async def _wait_to_be_read(
+    async def _wait_in_intake_queue(
         self, scope: Scope, route: str, params: Mapping[str, str], *, is_other: bool
     ) -> None:
         """Wait for the request's turn. `is_other` is true for every request that is not an order."""
-        if route not in _FILES:
-            event = scope["path"] if route in _FIRST_PAGES else params.get("event", "")
+        if route not in _STATIC_ROUTES:
+            event = scope["path"] if route in _LANDING_ROUTES else params.get("event", "")
             await self._intake.wait_to_be_read(
                 _stage(scope, route) if is_other else Stage.ORDER, route, event
             )
@@ -248,7 +248,7 @@ def _stage(scope: Scope, route: str) -> Stage:
     """Return the intake stage of a request that is not an order. A page reload is not a new arrival."""
     if route == _ORDER_PAGE:
         return Stage.RESULT
-    if route not in _FIRST_PAGES or scope["method"] == "POST" or b"step=" in scope["query_string"]:
+    if route not in _LANDING_ROUTES or scope["method"] == "POST" or b"step=" in scope["query_string"]:
         return Stage.OTHER
     return Stage.OTHER if b"if-none-match" in dict(scope["headers"]) else Stage.ARRIVAL
 

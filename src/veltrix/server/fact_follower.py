@@ -83,7 +83,9 @@ class FactFollower:
         nothing else would show the gap.
         """
         self._gateway.advanced(head.partition, head.next_offset)
-        self._gateway.progress[head.partition].adopted(head.rules_version)  # orders need it during an outage
+        self._gateway.progress[head.partition].record_rules_version(
+            head.rules_version
+        )  # orders need it during an outage
         missing = self._missing.get(head.partition, 0)
         if missing and self._next_expected.get(head.partition, 0) <= missing:
             self._forget(head.partition)

@@ -60,7 +60,7 @@ class RegistrationService:
         binder = OperationBinder(loaders, settings.body_max_bytes)
         operations = binder.bind(*all_handlers(base, features, pages, public_events, self._probes))
         operations = apply_api_rules(
-            operations, base.ports.queries, base.stores.turns, settings.body_max_bytes
+            operations, base.ports.queries, base.stores.locks, settings.body_max_bytes
         )
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
         idempotent = map(base.idempotency_keys.wrap_operation, map(waiting.wrap_operation, operations))

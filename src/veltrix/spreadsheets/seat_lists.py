@@ -82,7 +82,7 @@ class SeatSheet:
             return self._drawn_rows()
         entries = self._entries(start, heading, fields)
         if not chosen:
-            self._tell_counts_from_numbers(entries)
+            self._resolve_seat_column(entries)
         return _listed_rows(entries)
 
     def _heading(self) -> tuple[int, list[str]]:
@@ -93,7 +93,7 @@ class SeatSheet:
         number, cells = max(top, key=lambda line: (heading_score(line[1]), _filled(line[1]) > 1))
         return (0, []) if any(map(whole_number, cells)) else (number, cells)
 
-    def _leave_out(self, number: int, used: range = range(0)) -> None:
+    def _mark_unused(self, number: int, used: range = range(0)) -> None:
         """Record the non-empty cells of line `number` as unused, except in the columns `used`."""
         for index, cell in enumerate(self._lines[number]):
             if cell and index not in used:
@@ -121,17 +121,17 @@ class SeatSheet:
                 or TOTAL.match(next(filter(None, cells)))
                 or TOTAL.match(own_row)
             ):
-                self._leave_out(number)
+                self._mark_unused(number)
                 continue
             section, row = entry["section"] or section, own_row or row
             if entry["seat"] or entry["count"]:
                 entries[number] = entry | {"section": section, "row": row}
                 has_merged_rows |= not own_row
             else:
-                self._leave_out(number)
+                self._mark_unused(number)
         return entries
 
-    def _tell_counts_from_numbers(self, entries: _Entries) -> None:
+    def _resolve_seat_column(self, entries: _Entries) -> None:
         """Decide whether the seat column has counts or seat numbers.
 
         Under the heading "Seats", `A,12` is twelve seats, unless other lines have numbers or ranges.
@@ -147,7 +147,7 @@ class SeatSheet:
             entry["seat"] = entry["seat"] or entry["count"]
         is_ranges = any(entry["last"] for entry in entries.values())
         seats = [FileSeat(entry["seat"]) for entry in entries.values()]
-        are_numbers = {None, 1} & set(counts) and (has_seat_heading or _are_numbered_through(seats))
+        are_numbers = {None, 1} & set(counts) and (has_seat_heading or _are_consecutive(seats))
         may_be_counts = set(counts) - {None, 1} and not (is_ranges or are_numbers)
         if may_be_counts and len({row[:2] for row in rows}) == len(entries):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
@@ -171,10 +171,10 @@ class SeatSheet:
             if places and not (is_ruler or TOTAL.match(name)):
                 seats = [FileSeat(text, line=number) for text in labels[places[0] : places[-1] + 1]]
                 rows.append(FileRow(section, name, seats))
-                self._leave_out(number, range(places[0], places[-1] + 1))
+                self._mark_unused(number, range(places[0], places[-1] + 1))
                 self.unused.pop(f"{column_letters(first)}{number}", None)
             elif others:
-                self._leave_out(number)
+                self._mark_unused(number)
             else:
                 section = titles[number] = cells[first]
         if not rows:
@@ -182,7 +182,7 @@ class SeatSheet:
         sections = {row.section for row in rows}
         for number, title in titles.items():
             if title not in sections or len(sections) == 1:
-                self._leave_out(number)
+                self._mark_unused(number)
         long_rows = [row for row in rows if len(row.seats) > 1 or len(row.seats[0].numbers) > 1] or rows
         if 2 * sum(map(_looks_drawn, long_rows)) <= len(long_rows):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
@@ -194,7 +194,7 @@ def _filled(cells: list[str]) -> int:
     return sum(map(bool, cells))
 
 
-def _are_numbered_through(seats: list[FileSeat]) -> bool:
+def _are_consecutive(seats: list[FileSeat]) -> bool:
     return all(left.numbers[-1] + 1 == right.numbers[0] for left, right in pairwise(seats))
 
 
@@ -241,7 +241,7 @@ def _listed_rows(entries: _Entries) -> list[FileRow]:
     return [
         FileRow(section, name, in_order(rows[name]))
         for section, rows in sections.items()
-        for name in _from_the_stage(list(rows))
+        for name in _sort_row_names(list(rows))
     ]
 
 
@@ -265,7 +265,7 @@ def _areas(entries: _Entries) -> list[str]:
     return areas
 
 
-def _from_the_stage(names: list[str]) -> list[str]:
+def _sort_row_names(names: list[str]) -> list[str]:
     """Sort row names that are all numbers or all single letters.
 
     Names in exactly descending order are left as they are.

@@ -115,7 +115,7 @@ class StandingReader:
         payment; "unpaid" there overrides an inferred payment.
         """
         standing, status = Standing(), self._statuses[cells.get("status", "")]
-        cancelled_field = self._ended_by(cells, status)
+        cancelled_field = self._cancellation_field(cells, status)
         if cancelled_field and not self._options.again:
             standing.left_out = _fault(cancelled_field, "not_attending", cells)
         else:
@@ -183,7 +183,7 @@ class StandingReader:
         is_settled = status is Meaning.PAID or self._is_prepaid or (price or 0) > event_price
         return paid if not is_settled and _may_be_part_payment(cells, tickets, event_price) else None
 
-    def _ended_by(self, cells: Mapping[str, str], status: Meaning | None) -> str:
+    def _cancellation_field(self, cells: Mapping[str, str], status: Meaning | None) -> str:
         """Return the name of the field that shows a cancellation or refusal, or ""."""
         if status in (Meaning.ENDED, Meaning.NO):
             return "status"

@@ -50,7 +50,7 @@ class TaskSpec:
     for_everybody: bool = False
 
 
-def _work(task: Task, fmt: Formatter) -> str:
+def _stalled_work_name(task: Task, fmt: Formatter) -> str:
     group, name = task.values
     return str(texts(fmt.language, "console")["jobs"][group].get(name, name))
 
@@ -70,12 +70,12 @@ def _lost_period(task: Task, fmt: Formatter) -> str:
     return " – ".join(fmt.when(time, zone, short=True) for time in times)
 
 
-def _refusal(task: Task, fmt: Formatter) -> str:
+def _refused_price_text(task: Task, fmt: Formatter) -> str:
     provider, why, currency, limit_minor = task.values
     return describe_refusal(provider, UnpayablePrice(why, task.amount_minor, currency, int(limit_minor)), fmt)
 
 
-def _pair(task: Task, fmt: Formatter) -> str:
+def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:
     return str(texts(fmt.language, "faults")[task.values[0]]["remedy"])
 
 
@@ -103,12 +103,12 @@ class TaskKind(StrEnum):
     RETURNED_INVITATIONS = "returned_invitations", TaskSpec("/invitations?delivery=undeliverable")
     INBOX_FAILING = "inbox_failing", TaskSpec(_MAIL_ACCOUNT_PAGE, Role.OWNER)
     WEBHOOKS_DISABLED = "webhooks_disabled", TaskSpec("/console/webhooks")
-    STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_work)
+    STALLED = "stalled", TaskSpec("/people", urgent=True, detail=_stalled_work_name)
 
     APPLICATIONS = "applications", TaskSpec("/guests")
     MISSING_SLOTS = "missing_slots", TaskSpec("/people?pending=slot")
     CANCELLED_DAY_TICKETS = "cancelled_day_tickets", TaskSpec("/people?pending=cancelled_day", urgent=True)
-    UNSUPPORTED_PAIR = "unsupported_pair", TaskSpec("/tickets", detail=_pair)
+    UNSUPPORTED_PAIR = "unsupported_pair", TaskSpec("/tickets", detail=_unsupported_pair_remedy)
     UNSELLABLE_SLOTS = "unsellable_slots", TaskSpec("/tickets")
     UNSELLABLE_SEATS = "unsellable_seats", TaskSpec("/seating")
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
@@ -138,7 +138,7 @@ class TaskKind(StrEnum):
     DISPUTES_UNREADABLE = "disputes_unreadable", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER)
     BALANCE_UNREADABLE = "balance_unreadable", TaskSpec(f"{PAYMENT_ACCOUNT_PAGE}/check", Role.OWNER)
     NOT_OPENED = "not_opened", TaskSpec("/payments/online")
-    REFUSED_PRICE = "refused_price", TaskSpec("/tickets", urgent=True, detail=_refusal)
+    REFUSED_PRICE = "refused_price", TaskSpec("/tickets", urgent=True, detail=_refused_price_text)
     TRANSFERS_ENDED = "transfers_ended", TaskSpec("/settings#payment", urgent=True)
     NO_VAT = "no_vat", TaskSpec("/vat", Role.OWNER, urgent=True)
     PRACTICE = "practice", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, notify=Notify.NEVER)

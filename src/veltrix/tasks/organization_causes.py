@@ -219,7 +219,7 @@ class OrganizationCauses:
     async def _vat(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
         if not await self.invoice_details.exist(organizer):
             return
-        details = await self.invoice_details.of(organizer)
+        details = await self.invoice_details.load(organizer)
         for event in () if details.exempt or details.receipts else paid_events:
             if event.status is EventStatus.OPEN and not _has_vat(event):
                 yield Task(TaskKind.NO_VAT, event.id)

@@ -95,7 +95,7 @@ class OperationBinder:
         return msgspec.structs.replace(
             operation,
             body=operation.body or _body_schemas(arguments.get("body", NoneType), operation.example),
-            answers=operation.answers or _answers(operation, result),
+            answers=operation.answers or _response_schemas(operation, result),
             handler=self._handler(operation, method),
             replay=self._handler(operation, replay) if callable(replay) else "",
         )
@@ -191,7 +191,7 @@ def _body_schemas(type_: Any, example: object) -> tuple[BodySchema, ...]:
     return () if type_ is NoneType else (BodySchema(_unwrap(type_, UnreadBody), example=example),)
 
 
-def _answers(operation: Operation, result: Any) -> dict[int, BodySchema | None]:
+def _response_schemas(operation: Operation, result: Any) -> dict[int, BodySchema | None]:
     response, status = get_args(result) if get_origin(result) is Annotated else (result, 200)
     body = _unwrap(response, JsonResponse)
     if body is NoneType:

@@ -19,7 +19,7 @@ from veltrix.ports.errors import Unavailable
 FIELD_PRIME = int(
     "1a0111ea397fe69a4b1ba7b6434bacd764774b84f38512bf6730d2a0f6b0f6241eabfffeb153ffffb9feffffffffaaab", 16
 )
-HANGING = (Fault.SILENT, Fault.DRIPS)
+HANGING_FAULTS = (Fault.SILENT, Fault.DRIPS)
 
 
 @pytest.mark.parametrize(("round_number", "signature"), REAL_ROUNDS.items())
@@ -66,7 +66,7 @@ async def test_quicknets_key_is_the_default():
             await beacon.signature(1001)
 
 
-@pytest.mark.parametrize("fault", [fault for fault in Fault if fault not in HANGING])
+@pytest.mark.parametrize("fault", [fault for fault in Fault if fault not in HANGING_FAULTS])
 async def test_the_next_relay_replaces_a_faulty_one(fault):
     """If the faulty relay is the only one, the error names it. Redirects are not followed."""
     with drand_double() as faulty, drand_double() as healthy:
@@ -77,7 +77,7 @@ async def test_the_next_relay_replaces_a_faulty_one(fault):
         assert faulty.requested == 2 * healthy.requested == 2 * [f"/{QUICKNET.chain_hash}/public/5"]
 
 
-@pytest.mark.parametrize("fault", HANGING)
+@pytest.mark.parametrize("fault", HANGING_FAULTS)
 async def test_each_hanging_relay_times_out_separately(fault):
     with drand_double() as double:
         double.fault = fault

@@ -17,7 +17,7 @@ from tests.support.series.series import dates, wait_for_series
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
 from veltrix.server.api_core import CORE, REPLACEMENTS
 
-PATHS = {
+PATH_BY_ID_PREFIX = {
     "evt": "/v1/events/{id}",
     "reg": "/v1/registrations/{id}",
     "ord": "/v1/orders/{id}",
@@ -28,7 +28,7 @@ PATHS = {
     "srs": "/v1/series/{id}",
 }
 """The path that returns an object, by id prefix. A signing secret ("sgn") is part of its endpoint."""
-ID = re.compile(r'"([a-z]{2,3}_[0-9a-f]{32})"')
+ID_PATTERN = re.compile(r'"([a-z]{2,3}_[0-9a-f]{32})"')
 DISTINGUISHING_FIELDS = {
     "evt": "pools",
     "reg": "waitlist_ahead",
@@ -37,8 +37,8 @@ DISTINGUISHING_FIELDS = {
     "ep": "kinds",
 }
 """For each id prefix, a field that the full object has and a mere reference to it lacks."""
-NOT_READ_AGAIN = {"ticket", "idempotency_key"}
-WITHOUT_API_KEY = {"getDecision"}
+FIELDS_IGNORED_IN_SHAPE = {"ticket", "idempotency_key"}
+OPERATIONS_WITHOUT_API_KEY = {"getDecision"}
 CORE_SCENARIOS = (
     scenarios.events, scenarios.event_parts, scenarios.registrations, scenarios.door, scenarios.messaging,
     scenarios.bank_refunds, scenarios.online_payments, scenarios.queues_and_codes,
@@ -56,23 +56,23 @@ def objects_in(value):
 def shape(value):
     """Return the nested field names of a JSON value, without the values."""
     if isinstance(value, dict):
-        return {name: shape(item) for name, item in value.items() if name not in NOT_READ_AGAIN}
+        return {name: shape(item) for name, item in value.items() if name not in FIELDS_IGNORED_IN_SHAPE}
     return [shape(item) for item in value] if isinstance(value, list) else None
 
 
-def unwrapped(response):
+def unwrap_registration(response):
     """Return the response's JSON, or only its `registration` object if it has one."""
     body = response.json()
     return body["registration"] if isinstance(body.get("registration"), dict) else body
 
 
-async def send_back(client, path, **edits):
+async def assert_patch_round_trip(client, path, **edits):
     """GET an object, PATCH it back with `edits`, and assert that nothing else has changed."""
-    sent = unwrapped(await client.get(path)) | edits
+    sent = unwrap_registration(await client.get(path)) | edits
     response = await client.patch(path, json=sent)
     assert response.is_success, (path, response.text)
     counters = {"version": 0, "changed_at": ""}
-    assert unwrapped(await client.get(path)) | counters == sent | counters
+    assert unwrap_registration(await client.get(path)) | counters == sent | counters
 
 
 class CoreWalk(Walk):
@@ -86,8 +86,8 @@ class CoreWalk(Walk):
         response = await step.send()
         if response.headers.get("content-type") != "application/json":
             return response
-        fetched = {id_: await self._fetch(id_, response.text) for id_ in ID.findall(response.text)}
-        for value in objects_in(response.json()) if name not in WITHOUT_API_KEY else ():
+        fetched = {id_: await self._fetch(id_, response.text) for id_ in ID_PATTERN.findall(response.text)}
+        for value in objects_in(response.json()) if name not in OPERATIONS_WITHOUT_API_KEY else ():
             if (
                 value.get("id") in fetched
                 and DISTINGUISHING_FIELDS.get(value["id"].partition("_")[0]) in value
@@ -98,15 +98,17 @@ class CoreWalk(Walk):
             assert shape(response.json()) == shape(read), name
             assert read in objects_in((await organizer.get("/v1/events")).json()), name
         if step.operation.method == "PATCH":
-            await send_back(organizer, step.path)
+            await assert_patch_round_trip(organizer, step.path)
         return response
 
     async def _fetch(self, id_, text):
         """Fetch an object by id. For a payment or refund, try each registration id in the response `text`."""
         for ref in re.findall(r"reg_[0-9a-f]{32}", text) or [""]:
-            response = await self.platform.organizer.get(PATHS[id_.partition("_")[0]].format(id=id_, ref=ref))
+            response = await self.platform.organizer.get(
+                PATH_BY_ID_PREFIX[id_.partition("_")[0]].format(id=id_, ref=ref)
+            )
             if response.is_success and id_ in response.text:
-                return unwrapped(response)
+                return unwrap_registration(response)
         pytest.fail(f"{id_} cannot be fetched: {text}")
 
 
@@ -140,7 +142,7 @@ async def test_an_event_that_was_read_is_accepted_as_a_patch_and_as_a_new_event(
     async with running_platform() as platform:
         codes = {"access_codes": [{"code": "MEMBER-1"}], "code_batches": [{"key": "press", "count": 2}]}
         path = f"/v1/events/{await platform.open_event(**CAMP, **codes)}"
-        await send_back(platform.organizer, path, seats_per_registration=3)
+        await assert_patch_round_trip(platform.organizer, path, seats_per_registration=3)
         event = (await platform.organizer.get(path)).json()
         changed = await platform.organizer.patch(
             path, json={"access_codes": [*event["access_codes"], {"code": "MEMBER-2"}]}
@@ -161,11 +163,11 @@ async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn
             f"/v1/registrations/{ref}" for ref in (created["registration"]["id"], created["link"])
         )
         await platform.public.patch(by_link, json={"answers": {"photos": False}})
-        read = unwrapped(await platform.organizer.get(by_id))
+        read = unwrap_registration(await platform.organizer.get(by_id))
         assert read["consents"][0]["withdrawn_at"]
         read["seats"][0]["answers"]["born"] = "2020-02-02"
-        await send_back(platform.organizer, by_id, metadata={"crm": "7"}, seats=read["seats"])
-        await send_back(platform.public, by_link, answers={"photos": False, "cakes": 2})
+        await assert_patch_round_trip(platform.organizer, by_id, metadata={"crm": "7"}, seats=read["seats"])
+        await assert_patch_round_trip(platform.public, by_link, answers={"photos": False, "cakes": 2})
         assert (await platform.organizer.patch(by_id, json=read | {"id": "reg_other"})).status_code == 422
 
 
@@ -179,7 +181,7 @@ async def test_registration_response_hides_private_data_from_link_holders():
         await platform.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
         guest = platform.signer.ticket_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
         response = await platform.public.get(f"/v1/registrations/{guest}")
-        assert unwrapped(response)["contact"]["name"] == "Ben"
+        assert unwrap_registration(response)["contact"]["name"] == "Ben"
         assert not re.search("ada@|private|internal", response.text)
         path = f"/v1/registrations/{created['link']}"
         assert "internal" not in (await platform.organizer.get(path)).text
@@ -190,7 +192,7 @@ async def test_registration_response_hides_private_data_from_link_holders():
 async def test_the_order_of_a_free_ticket_can_be_fetched():
     """The same holds for a free booking and a transferred ticket. Another organizer gets 404."""
     async with running_platform(partitions=2) as platform:
-        first = await platform.open_event(**scenarios.ROOMY, categories=[{"key": "std"}])
+        first = await platform.open_event(**scenarios.AMPLE_CAPACITY, categories=[{"key": "std"}])
         rule = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=rule)).json()["id"]
         await wait_for_series(platform, series)
@@ -214,7 +216,7 @@ async def test_a_recorded_payment_is_refunded_like_an_online_payment(source):
     """Only the named payment is refunded, and never by more than is left of it."""
     async with running_platform() as platform:
         event = await platform.open_event(payment={"at_door": True})
-        path = f"/v1/registrations/{unwrapped(await platform.register(event))['id']}"
+        path = f"/v1/registrations/{unwrap_registration(await platform.register(event))['id']}"
         first, second = [
             (
                 await platform.organizer.post(
@@ -233,7 +235,7 @@ async def test_a_recorded_payment_is_refunded_like_an_online_payment(source):
             (600, "done"),
         ]
         assert (await platform.organizer.get(f"{path}/payments/{second}")).json()["refunds"] == []
-        balance = unwrapped(await platform.organizer.get(path))["payment"]
+        balance = unwrap_registration(await platform.organizer.get(path))["payment"]
         assert (balance["total_minor"], balance["due_minor"]) == (1500, 0)
 
 

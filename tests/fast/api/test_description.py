@@ -33,7 +33,7 @@ from veltrix.ports.registration import ConsolePorts
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 STREAM_PREFIX = "watch"  # streams never end, so only scenarios read them, up to the first event
 EXAMPLES = max(2, settings().max_examples // 15)  # of each operation
-WITH_EDGES = ("register",)
+EDGE_CASE_OPERATIONS = ("register",)
 """Public operations that are also tested with edge cases (up to 1,500 requests). With --full, all are."""
 SUPPRESSED_HEALTH_CHECKS = [
     HealthCheck.function_scoped_fixture,
@@ -48,7 +48,7 @@ CONFORMANCE_CHECKS = [
     checks.response_schema_conformance,
     checks.unsupported_method,
 ]
-PROBLEM = "application/problem+json"
+PROBLEM_MEDIA_TYPE = "application/problem+json"
 REQUEST_PARTS = ("method", "url", "params", "headers", "data", "json", "files")
 
 
@@ -81,12 +81,12 @@ OPERATIONS = {
     for methods in DESCRIPTION["paths"].values()
     for operation in methods.values()
 }
-PUBLIC = [
+PUBLIC_OPERATIONS = [
     name
     for name, operation in OPERATIONS.items()
     if operation.get("security") != [{"organizer": []}] and not name.startswith(STREAM_PREFIX)
 ]
-_turns = itertools.count()
+_request_counter = itertools.count()
 
 
 @pytest.fixture(scope="module")
@@ -104,7 +104,7 @@ def api():
 
 def use_existing_ids(case, server: Server) -> None:
     """Give every second request the ids of existing objects, since generated ids only produce 404."""
-    turn = next(_turns)
+    turn = next(_request_counter)
     if turn % 2:
         return
     existing_ids = {
@@ -146,10 +146,12 @@ def check_problem(operation: str, case, response) -> None:
     """Assert that the problem type is documented, and that the schema requires every field that the server
     does.
     """
-    if response.headers.get("content-type") != PROBLEM or response.status_code == 405:
+    if response.headers.get("content-type") != PROBLEM_MEDIA_TYPE or response.status_code == 405:
         return
     problem = response.json()
-    described = OPERATIONS[operation]["responses"][str(response.status_code)]["content"][PROBLEM]["examples"]
+    described = OPERATIONS[operation]["responses"][str(response.status_code)]["content"][PROBLEM_MEDIA_TYPE][
+        "examples"
+    ]
     is_unroutable = problem["type"].endswith(":not_found") and case.path_parameters
     assert is_unroutable or problem["type"].rpartition(":")[2] in described, (operation, problem)
     if case.media_type == "application/json" and isinstance(case.body, dict):
@@ -246,8 +248,10 @@ def test_every_operation_conforms_to_openapi_description(api, operation, scenari
         play(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=cases))
 
 
-@pytest.mark.parametrize("operation", PUBLIC)
+@pytest.mark.parametrize("operation", PUBLIC_OPERATIONS)
 def test_public_operations_conform_over_http_without_api_key(api, operation, server, full):
-    for case in generate(api, operation, max(2, EXAMPLES // 2), edges=full or operation in WITH_EDGES):
+    for case in generate(
+        api, operation, max(2, EXAMPLES // 2), edges=full or operation in EDGE_CASE_OPERATIONS
+    ):
         use_existing_ids(case, server)
         case.call_and_validate(base_url=server.url, checks=CONFORMANCE_CHECKS)

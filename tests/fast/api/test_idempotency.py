@@ -22,10 +22,10 @@ from veltrix.ports.registration import ConsolePorts
 from veltrix.records.idempotency import KIND
 from veltrix.web.operations import Idempotency
 
-ONLY_REPLAYED_BY_ROW = "importRegistrations"
+IMPORT_OPERATION = "importRegistrations"
 
 
-def changing_operations(platform):
+def mutating_operations(platform):
     routes = platform.service.app.paths.endpoints
     return {
         operation.name: operation
@@ -54,7 +54,7 @@ class RepeatingWalk(Walk):
         `other` is a second valid body, which commands need because they validate the body before the key.
         Path parameters are remembered for later calls.
         """
-        operation = changing_operations(self.platform)[name]
+        operation = mutating_operations(self.platform)[name]
         self.visited.add(name)
         self.params |= params
         if body is EXAMPLE:
@@ -81,7 +81,7 @@ class RepeatingWalk(Walk):
         assert repeated.status_code == first.status_code, (name, repeated.text)
         assert repeated.headers.get("location") == first.headers.get("location"), name
         assert await self._effects() == effects, name
-        if name == ONLY_REPLAYED_BY_ROW:
+        if name == IMPORT_OPERATION:
             assert json.loads(repeated.text.splitlines()[0])["replayed"]
             assert "key_reused" in (await send(key, other)).text
             return None
@@ -108,7 +108,7 @@ class RepeatingWalk(Walk):
 
     @staticmethod
     def _generated_key(operation, response):
-        if operation.returns_key_in_body or operation.name == ONLY_REPLAYED_BY_ROW:
+        if operation.returns_key_in_body or operation.name == IMPORT_OPERATION:
             return json.loads(response.text.splitlines()[-1])["idempotency_key"]
         assert "idempotency-key" in response.headers, operation.name
         return response.headers["idempotency-key"]
@@ -164,4 +164,4 @@ async def test_every_mutating_operation_is_idempotent(generated):
         async with simulated_platform(console=console, payment_providers={"stripe": provider}) as platform:
             platform.organizer = platform.client(await platform.new_key("write", "door", "admin"))
             await scenario(RepeatingWalk(platform, provider, visited=visited, generated=generated))
-    assert visited == changing_operations(platform).keys(), "add each new operation to a scenario"
+    assert visited == mutating_operations(platform).keys(), "add each new operation to a scenario"

@@ -33,8 +33,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import EMAIL, Backlog, account_target
 from veltrix.records.store import RecordStore
 
-DISK = Diagnosis("disk", "the disk is nearly full: 9 MiB", "free some space")
-BEGUN, ENDED = "Problem: the disk is nearly full", "Resolved: the disk is nearly full"
+DISK_PROBLEM = Diagnosis("disk", "the disk is nearly full: 9 MiB", "free some space")
+PROBLEM_SUBJECT, RESOLVED_SUBJECT = "Problem: the disk is nearly full", "Resolved: the disk is nearly full"
 
 
 class AlertHarness:
@@ -66,61 +66,71 @@ class AlertHarness:
 
 
 @pytest.fixture
-def operator(tmp_path):
+def alert_harness(tmp_path):
     return AlertHarness(AnnouncedFile(tmp_path / "announced.json"))
 
 
-async def test_short_changes_and_new_details_are_not_announced(operator):
+async def test_short_changes_and_new_details_are_not_announced(alert_harness):
     """A problem that gets worse has not ended."""
-    await operator.run_rounds(DISK, rounds=limits.ALERT_ROUNDS - 1)
-    assert await operator.run_rounds() == []
-    await operator.run_rounds(DISK)
-    await operator.run_rounds(rounds=limits.ALERT_ROUNDS - 1)
-    assert await operator.run_rounds(Diagnosis("disk", "the disk is full")) == [BEGUN]
-    await operator.run_rounds()
-    assert await operator.run_rounds(DISK) == [BEGUN, ENDED, BEGUN]
+    await alert_harness.run_rounds(DISK_PROBLEM, rounds=limits.ALERT_ROUNDS - 1)
+    assert await alert_harness.run_rounds() == []
+    await alert_harness.run_rounds(DISK_PROBLEM)
+    await alert_harness.run_rounds(rounds=limits.ALERT_ROUNDS - 1)
+    assert await alert_harness.run_rounds(Diagnosis("disk", "the disk is full")) == [PROBLEM_SUBJECT]
+    await alert_harness.run_rounds()
+    assert await alert_harness.run_rounds(DISK_PROBLEM) == [
+        PROBLEM_SUBJECT,
+        RESOLVED_SUBJECT,
+        PROBLEM_SUBJECT,
+    ]
 
 
-async def test_restart_repeats_no_alert_and_announces_resolution(operator):
+async def test_restart_repeats_no_alert_and_announces_resolution(alert_harness):
     """Covers the file store and the cluster's record store. A check without a result resolves nothing."""
     async with running_platform() as platform:
         ports = platform.service.base.ports
         records = RecordStore(ports.documents, platform.service.base.signer, ports.entropy, KIND, Announced)
-        for harness in (operator, AlertHarness(AnnouncedRecord(records, ports.clock))):
-            await harness.run_rounds(DISK)
+        for harness in (alert_harness, AlertHarness(AnnouncedRecord(records, ports.clock))):
+            await harness.run_rounds(DISK_PROBLEM)
             harness.restart()
-            await harness.run_rounds(DISK)
+            await harness.run_rounds(DISK_PROBLEM)
             harness.restart({ProblemKind.DISK: None})
-            assert await harness.run_rounds() == [BEGUN]
+            assert await harness.run_rounds() == [PROBLEM_SUBJECT]
             harness.restart()
-            assert await harness.run_rounds() == [BEGUN, ENDED]
+            assert await harness.run_rounds() == [PROBLEM_SUBJECT, RESOLVED_SUBJECT]
 
 
-async def test_missed_alerts_are_resent_only_to_the_destination_that_failed(operator):
+async def test_missed_alerts_are_resent_only_to_the_destination_that_failed(alert_harness):
     """The heartbeat pauses only while all destinations fail."""
-    await operator.run_rounds(DISK, rounds=limits.ALERT_ROUNDS - 1)
-    operator.failing = {"chat", "mail"}
-    operator.heartbeat.reset_mock()
-    assert (await operator.run_rounds(DISK), operator.heartbeat.called) == ([], False)
-    operator.failing = {"mail"}
-    assert (await operator.run_rounds(DISK), operator.heartbeat.called) == ([BEGUN], True)
-    operator.failing = set()
-    await operator.run_rounds()
-    assert operator.received == {"chat": [BEGUN, ENDED], "mail": [BEGUN, ENDED]}
+    await alert_harness.run_rounds(DISK_PROBLEM, rounds=limits.ALERT_ROUNDS - 1)
+    alert_harness.failing = {"chat", "mail"}
+    alert_harness.heartbeat.reset_mock()
+    assert (await alert_harness.run_rounds(DISK_PROBLEM), alert_harness.heartbeat.called) == ([], False)
+    alert_harness.failing = {"mail"}
+    assert (await alert_harness.run_rounds(DISK_PROBLEM), alert_harness.heartbeat.called) == (
+        [PROBLEM_SUBJECT],
+        True,
+    )
+    alert_harness.failing = set()
+    await alert_harness.run_rounds()
+    assert alert_harness.received == {
+        "chat": [PROBLEM_SUBJECT, RESOLVED_SUBJECT],
+        "mail": [PROBLEM_SUBJECT, RESOLVED_SUBJECT],
+    }
 
 
 async def test_a_disk_that_cannot_be_written_repeats_no_alert(tmp_path):
     """The process remembers what it could not store."""
-    assert await AlertHarness(AnnouncedFile(tmp_path / "missing" / "announced.json")).run_rounds(DISK) == [
-        BEGUN
-    ]
+    assert await AlertHarness(AnnouncedFile(tmp_path / "missing" / "announced.json")).run_rounds(
+        DISK_PROBLEM
+    ) == [PROBLEM_SUBJECT]
 
 
-async def test_same_kind_of_problem_is_announced_per_organizer(operator):
+async def test_same_kind_of_problem_is_announced_per_organizer(alert_harness):
     first, second = (Diagnosis("payments", f"key of {name}: refused") for name in ("acme", "club"))
-    await operator.run_rounds(first)
-    await operator.run_rounds(first, second)
-    assert await operator.run_rounds(second) == [
+    await alert_harness.run_rounds(first)
+    await alert_harness.run_rounds(first, second)
+    assert await alert_harness.run_rounds(second) == [
         "Problem: key of acme",
         "Problem: key of club",
         "Resolved: key of acme",
@@ -130,7 +140,7 @@ async def test_same_kind_of_problem_is_announced_per_organizer(operator):
 async def test_a_check_that_fails_keeps_its_last_result(monkeypatch):
     """An unreadable store does not resolve a problem."""
     monkeypatch.setattr(limits, "PROBLEM_CHECK_INTERVAL_S", 0)
-    read = AsyncMock(side_effect=[DISK, Unavailable("down"), asyncio.CancelledError])
+    read = AsyncMock(side_effect=[DISK_PROBLEM, Unavailable("down"), asyncio.CancelledError])
 
     async def check():
         yield await read()
@@ -138,7 +148,7 @@ async def test_a_check_that_fails_keeps_its_last_result(monkeypatch):
     monitor = ProblemMonitor({ProblemKind.DISK: check}, list)
     with pytest.raises(asyncio.CancelledError):
         await monitor.run()
-    assert monitor.diagnose() == [DISK]
+    assert monitor.diagnose() == [DISK_PROBLEM]
 
 
 async def test_delayed_mail_and_failing_accounts_are_problems():

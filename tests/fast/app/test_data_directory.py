@@ -17,7 +17,7 @@ from veltrix.cli.common.stores import store_exists
 from veltrix.config import load
 from veltrix.ports.errors import Mismatch
 
-releases = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
+for_each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def data(tmp_path: Path) -> DataDirectory:
     return DataDirectory(tmp_path, tmp_path / "master.key")
 
 
-@releases
+@for_each_release
 def test_wrong_master_key_is_refused_for_data_of_earlier_release(release: Release, data: DataDirectory):
     """The check must precede this version's first start, which would adopt the wrong key."""
     release.unpack_embedded(data.path)
@@ -59,7 +59,7 @@ def test_directory_moved_to_cluster_is_refused_with_instructions(data: DataDirec
         data.refuse_incomplete()
 
 
-@releases
+@for_each_release
 def test_only_lost_databases_are_reported_as_missing(release: Release, data: DataDirectory):
     """Databases that an earlier release did not have are simply created at startup."""
     release.unpack_embedded(data.path)

@@ -81,9 +81,9 @@ async def read_response(reader, *, bodiless=False) -> tuple[int, dict[str, str],
     return status, headers, body.decode()
 
 
-def raw_request(target="/", body=b"", method="POST", version="1.1", more=b"") -> bytes:
+def raw_request(target="/", body=b"", method="POST", version="1.1", extra_headers=b"") -> bytes:
     head = f"{method} {target} HTTP/{version}\r\nHost: x\r\nContent-Length: {len(body)}\r\n".encode()
-    return head + more + b"\r\n" + body
+    return head + extra_headers + b"\r\n" + body
 
 
 @pytest.mark.parametrize("query", ["", "?stream=1"], ids=["whole", "in parts"])
@@ -117,7 +117,9 @@ async def test_pipelined_requests_are_answered_in_order(size):
 
 async def test_expect_header_gets_100_continue():
     async with connected() as (reader, writer):
-        head, _, body = raw_request("/", b"abc", more=b"Expect: 100-continue\r\n").partition(b"\r\n\r\n")
+        head, _, body = raw_request("/", b"abc", extra_headers=b"Expect: 100-continue\r\n").partition(
+            b"\r\n\r\n"
+        )
         writer.write(head + b"\r\n\r\n")
         assert await reader.readuntil(b"\r\n\r\n") == b"HTTP/1.1 100 Continue\r\n\r\n"
         writer.write(body)
@@ -145,7 +147,7 @@ async def test_http_1_0_response_is_not_chunked_and_closes_connection(query):
 
 async def test_requests_after_connection_close_are_ignored():
     async with connected() as (reader, writer):
-        writer.write(raw_request("/last", more=b"Connection: close\r\n") + raw_request("/ignored"))
+        writer.write(raw_request("/last", extra_headers=b"Connection: close\r\n") + raw_request("/ignored"))
         _, headers, body = await read_response(reader)
         assert (headers["connection"], json.loads(body)["path"]) == ("close", "/last")
         assert await reader.read() == b""
@@ -154,7 +156,7 @@ async def test_requests_after_connection_close_are_ignored():
 async def test_http2_upgrade_offer_is_ignored():
     async with connected() as (reader, writer):
         offer = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMA\r\n"
-        writer.write(raw_request("/first", b"abc", more=offer) + raw_request("/second"))
+        writer.write(raw_request("/first", b"abc", extra_headers=offer) + raw_request("/second"))
         responses = [json.loads((await read_response(reader))[2]) for _ in range(2)]
         assert [response["path"] for response in responses] == ["/first", "/second"]
         assert responses[0]["body"] == "abc"
@@ -306,7 +308,9 @@ async def test_cached_static_responses_equal_those_of_the_app():
                         body = b"".join([part async for part in expected.aiter_raw()])
                     del expected.headers["x-trace-id"]
                     lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-                    cases.append((raw_request(path, method=method, more=lines.encode()), expected, body))
+                    cases.append(
+                        (raw_request(path, method=method, extra_headers=lines.encode()), expected, body)
+                    )
         with patch.object(platform.service.app, "_meters") as meters:
             async with connected(app) as (reader, writer):
                 for _ in range(100):

@@ -26,7 +26,7 @@ from veltrix.ports.log import LogIdentity
 
 
 @pytest.fixture
-async def bench() -> ProcessingHarness:
+async def harness_with_event() -> ProcessingHarness:
     """A processing harness whose log and ledger both contain the creation of one event."""
     harness = ProcessingHarness()
     harness.partition.create(event_spec())
@@ -63,10 +63,12 @@ def alter_last_record(harness: ProcessingHarness) -> None:
     records[-1] = replace(records[-1], value=records[-1].value + b" ")
 
 
-async def test_deleted_topic_halts_partitions_that_were_already_checked(bench: ProcessingHarness) -> None:
+async def test_deleted_topic_halts_partitions_that_were_already_checked(
+    harness_with_event: ProcessingHarness,
+) -> None:
     state = FakeLogState()
-    queries: Any = bench.ledger
-    check = LogCheck(bench.log, queries, state=state)
+    queries: Any = harness_with_event.ledger
+    check = LogCheck(harness_with_event.log, queries, state=state)
     await check.check()
     assert check.halted == {}
     state.error = Mismatch("the topic veltrix.commands no longer exists")
@@ -77,10 +79,10 @@ async def test_deleted_topic_halts_partitions_that_were_already_checked(bench: P
     assert check.halted == {}
 
 
-async def test_only_a_shortage_of_brokers_stops_all_partitions(bench: ProcessingHarness) -> None:
+async def test_only_a_shortage_of_brokers_stops_all_partitions(harness_with_event: ProcessingHarness) -> None:
     state = FakeLogState()
-    queries: Any = bench.ledger
-    check = LogCheck(bench.log, queries, state=state)
+    queries: Any = harness_with_event.ledger
+    check = LogCheck(harness_with_event.log, queries, state=state)
     for error, shortage, expected in (
         (Unavailable("no leader"), "", ""),
         (Unavailable("no leader"), "1 of 3", "1 of 3"),
@@ -100,20 +102,20 @@ async def test_only_a_shortage_of_brokers_stops_all_partitions(bench: Processing
     ],
 )
 async def test_mismatched_log_halts_partition_with_reason(
-    bench: ProcessingHarness,
+    harness_with_event: ProcessingHarness,
     monkeypatch: pytest.MonkeyPatch,
     corrupt: Callable[[ProcessingHarness], None],
     reason: str,
 ) -> None:
     monkeypatch.setattr("veltrix.app.log_check._RETRY_S", 0.0)
-    queries: Any = bench.ledger
-    records, identity = list(bench.log._records[0]), bench.log.identity
-    corrupt(bench)
-    corrupt_check = LogCheck(bench.log, queries)
+    queries: Any = harness_with_event.ledger
+    records, identity = list(harness_with_event.log._records[0]), harness_with_event.log.identity
+    corrupt(harness_with_event)
+    corrupt_check = LogCheck(harness_with_event.log, queries)
     await corrupt_check.check()
     assert reason in corrupt_check.halted[0]
-    bench.log._records[0][:], bench.log._identity = records, identity
-    repaired_check = LogCheck(bench.log, queries)
+    harness_with_event.log._records[0][:], harness_with_event.log._identity = records, identity
+    repaired_check = LogCheck(harness_with_event.log, queries)
     await repaired_check.check()
     assert repaired_check.halted == {}
 

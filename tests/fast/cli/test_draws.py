@@ -18,19 +18,19 @@ from tests.support.drand import PUBLIC_KEY, REAL_ROUNDS, sign
 from tests.support.draw_vectors import (
     CASES,
     ENTRIES,
-    LINES,
-    LINES_2,
-    PLACES_2,
+    ENTRY_LINES,
+    ENTRY_LINES_V2,
+    EXPECTED_VALUES,
+    PLACES_V2,
     PROOF,
-    PROOF_2,
-    RESULTS,
-    SEED_2,
-    VALUES,
-    file_of,
+    PROOF_V2,
+    RESULTS_V2,
+    SEED_V2,
+    join_lines,
 )
 from veltrix.domain import limits
 
-PROOF_TEXT, LIST_TEXT = json.dumps(PROOF, indent=2), file_of(LINES)
+PROOF_TEXT, LIST_TEXT = json.dumps(PROOF, indent=2), join_lines(ENTRY_LINES)
 
 
 @pytest.fixture
@@ -52,10 +52,10 @@ def verify(run_in_process, tmp_path):
 def test_each_proof_variant_gets_its_verdict_in_json_and_text(verify, name):
     case = CASES[name]
     report = json.loads(
-        verify("--json", proof=case.proof, entries=file_of(case.lines), results=case.results).stdout
+        verify("--json", proof=case.proof, entries=join_lines(case.lines), results=case.results).stdout
     )
     assert (list(report["failures"]), report["weaknesses"]) == (case.failures, case.weaknesses)
-    result = verify(proof=case.proof, entries=file_of(case.lines), results=case.results)
+    result = verify(proof=case.proof, entries=join_lines(case.lines), results=case.results)
     verdict = "FAIL:" if case.failures else "PASS, BUT WEAKER:" if case.weaknesses else "PASS:"
     assert f"VERDICT {verdict}" in result.stdout
     assert result.stdout.count("\nWEAKER ") == len(case.weaknesses)
@@ -65,12 +65,12 @@ def test_each_proof_variant_gets_its_verdict_in_json_and_text(verify, name):
 
 def test_the_winners_are_recomputed(verify):
     """Without the results file, only the order of the entries is verified."""
-    files = {"proof": PROOF_2, "entries": file_of(LINES_2)}
-    for entry, outcome in map(str.split, RESULTS.splitlines()):
-        report = json.loads(verify("--entry", entry, "--json", **files, results=RESULTS).stdout)
-        assert (report["places"], report["outcomes"]) == ({entry: PLACES_2[entry]}, {entry: outcome})
-    assert (report["seed"], report["seats"], report["outside"]) == (SEED_2, [4, 2], [1, 0])
-    with_results, order_only = verify(**files, results=RESULTS).stdout, verify(**files).stdout
+    files = {"proof": PROOF_V2, "entries": join_lines(ENTRY_LINES_V2)}
+    for entry, outcome in map(str.split, RESULTS_V2.splitlines()):
+        report = json.loads(verify("--entry", entry, "--json", **files, results=RESULTS_V2).stdout)
+        assert (report["places"], report["outcomes"]) == ({entry: PLACES_V2[entry]}, {entry: outcome})
+    assert (report["seed"], report["seats"], report["outside"]) == (SEED_V2, [4, 2], [1, 0])
+    with_results, order_only = verify(**files, results=RESULTS_V2).stdout, verify(**files).stdout
     assert "withdrew 1 of the entries, and the organizer cancelled 0 and erased 0." in with_results
     assert "PASS: the winners follow" in with_results
     assert "winners were not checked" in order_only and "WEAKER: the order follows" in order_only
@@ -82,7 +82,10 @@ def test_entry_is_found_by_id_registration_or_short_code(verify):
         typed = vector.short.lower().replace("-", "").replace("0", "o").replace("1", "l")
         for name in (vector.entry, vector.entry.upper(), vector.registration, vector.short, f" {typed} "):
             report = json.loads(verify("--entry", name, "--json").stdout)
-            assert (report["places"], report["seed"]) == ({vector.entry: vector.place}, VALUES["seed"])
+            assert (report["places"], report["seed"]) == (
+                {vector.entry: vector.place},
+                EXPECTED_VALUES["seed"],
+            )
     assert f"has place {ENTRIES[0].place} of 5" in verify("--entry", ENTRIES[0].short).stdout
     missing = verify("--entry", "ZZZZ-ZZZZ")
     assert (missing.returncode, "not on the list" in missing.stdout) == (1, True)
@@ -129,7 +132,7 @@ def test_reencoded_or_compressed_files_pass_with_a_note(verify, encode):
     assert "NOTE" in result.stdout and "NOTE" not in verify().stdout
 
 
-UNUSABLE = {
+UNUSABLE_FILE_CASES = {
     "swapped": ({"proof": LIST_TEXT.encode(), "entries": PROOF_TEXT}, "it is not JSON"),
     "empty": ({"proof": b""}, "it is not JSON"),
     "deep": ({"proof": b"[" * 50_000}, "it is not JSON"),
@@ -148,9 +151,9 @@ UNUSABLE = {
 }
 
 
-@pytest.mark.parametrize("name", UNUSABLE)
+@pytest.mark.parametrize("name", UNUSABLE_FILE_CASES)
 def test_unusable_files_are_explained(verify, name):
-    files, message = UNUSABLE[name]
+    files, message = UNUSABLE_FILE_CASES[name]
     result = verify(**files)
     assert (result.returncode, result.stdout) == (2, "")
     assert message in " ".join(result.stderr.split())

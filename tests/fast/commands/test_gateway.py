@@ -330,22 +330,22 @@ async def test_sweep_drops_cancelled_waiters_and_wakes_passed_offsets():
 def test_progress_tracks_undecided_count_and_queue_positions():
     progress = PartitionProgress(0)
     for offset in (3, 1, 2, 0):
-        progress.appended(offset, "a" if offset % 2 else "b")
+        progress.record_append(offset, "a" if offset % 2 else "b")
     assert (progress.undecided, progress.queue_position(3), progress.queue_position(9)) == (4, 3, 4)
-    assert progress.decided(2)
-    assert not progress.decided(1)
+    assert progress.record_decided(2)
+    assert not progress.record_decided(1)
     assert (progress.undecided, progress.queue_position(3), progress.queue_position(0)) == (2, 1, 0)
-    progress.decided(4)
+    progress.record_decided(4)
     assert progress.undecided_of("a") == progress.undecided_of("b") == progress.undecided_of("c") == 0
 
 
 def test_the_wait_is_estimated_from_the_rate():
     """About 900 commands remain, at a rate of 100 per second."""
     progress = PartitionProgress(0)
-    progress.appended(999)
+    progress.record_append(999)
     assert progress.estimated_wait_s(999) is None
     progress.update_statistics(0.0)
-    progress.decided(100)
+    progress.record_decided(100)
     progress.update_statistics(1.0)
     assert progress.estimated_wait_s(999) == 9.0
     assert progress.estimated_wait_s(50) == 0.0
@@ -357,16 +357,16 @@ def test_a_slow_beginning_does_not_make_the_estimated_wait_too_long():
     The next rush reuses the measured rate.
     """
     progress = PartitionProgress(0)
-    progress.appended(4_999)
+    progress.record_append(4_999)
     for half_second, decided in enumerate((0, 20, 40, 60, 300, 550, 800, 1_050)):
-        progress.decided(decided)
+        progress.record_decided(decided)
         progress.update_statistics(half_second / 2)
     assert 3 < (progress.estimated_wait_s(3_049) or 0) < 5.4  # 2,000 at 500 a second
-    progress.decided(5_000)
+    progress.record_decided(5_000)
     progress.update_statistics(10.0)
-    progress.appended(5_999)
+    progress.record_append(5_999)
     progress.update_statistics(20.0)
-    progress.decided(5_100)
+    progress.record_decided(5_100)
     progress.update_statistics(20.5)
     # 900 commands at the last rush's 615 per second, plus the rest of an equally slow start.
     assert 3 < (progress.estimated_wait_s(5_999) or 0) < 4
@@ -384,12 +384,12 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, curr
         second.
         """
         begin, steps = progress.next_offset, 0
-        progress.appended(begin + 5_999)
+        progress.record_append(begin + 5_999)
         while progress.undecided:
             progress.update_statistics(begins_s + steps / 4)
             yield steps / 4, progress.estimated_wait_s(begin + 5_999)
             steps += 1
-            progress.decided(min(begin + 6_000, begin + per_s * steps // 4))
+            progress.record_decided(min(begin + 6_000, begin + per_s * steps // 4))
         progress.update_statistics(begins_s + steps / 4)
 
     if previous_rate:
@@ -404,13 +404,13 @@ def test_no_wait_is_estimated_while_first_rush_is_still_arriving():
     """Earlier single decisions say nothing about the rate under load."""
     progress = PartitionProgress(0)
     for second in range(4):
-        progress.appended(second)
+        progress.record_append(second)
         progress.update_statistics(float(second))
-        progress.decided(second)
-    progress.decided(4)
-    progress.appended(4_999)
+        progress.record_decided(second)
+    progress.record_decided(4)
+    progress.record_append(4_999)
     for second in range(4, 10):
-        progress.decided(10 * second)
+        progress.record_decided(10 * second)
         progress.update_statistics(float(second), crowded=True)
         assert progress.estimated_wait_s(4_999) is None
 
@@ -418,15 +418,15 @@ def test_no_wait_is_estimated_while_first_rush_is_still_arriving():
 def test_no_wait_is_estimated_while_a_partition_hardly_moves():
     """The measured rate falls for as long as nothing is decided. An estimate of years means nothing."""
     progress = PartitionProgress(0)
-    progress.appended(999)
+    progress.record_append(999)
     progress.update_statistics(0.0)
-    progress.decided(100)
+    progress.record_decided(100)
     for second in range(1, 200):
         progress.update_statistics(float(second))
         wait_s = progress.estimated_wait_s(999)
         assert wait_s is None or wait_s <= limits.ESTIMATED_WAIT_MAX_S
     assert wait_s is None
-    progress.decided(600)
+    progress.record_decided(600)
     progress.update_statistics(200.0)
     assert 2 < (progress.estimated_wait_s(999) or 0) < 4
 
@@ -436,13 +436,13 @@ def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
     progress.update_statistics(0.0)
     progress.update_statistics(limits.STANDSTILL_S)
     assert not progress.stuck
-    progress.appended(0)
+    progress.record_append(0)
     progress.update_statistics(limits.STANDSTILL_S + 1)
     progress.update_statistics(2 * limits.STANDSTILL_S - 1)
     assert not progress.stuck
     progress.update_statistics(2 * limits.STANDSTILL_S)
     assert progress.stuck
-    progress.decided(1)
+    progress.record_decided(1)
     progress.update_statistics(2 * limits.STANDSTILL_S + 1)
     assert not progress.stuck
 

@@ -14,7 +14,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails as direct_mails
 from tests.support.draws import open_draw
-from tests.support.invoices.business import ADDRESS, SELLER, TAXED
+from tests.support.invoices.business import ADDRESS, SELLER, TAXED_EVENT
 from tests.support.messaging.harness import MessageHarness
 from tests.support.payments.shop import eventually
 from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
@@ -26,7 +26,7 @@ from tests.support.site.my_tickets import ticket_link_tokens, wait_for_ticket_ma
 from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.domain import limits
 from veltrix.formatting.email_addresses import mailbox_of
-from veltrix.ports.notification.notices import OPEN, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import OPEN, NoticeFilter, NoticeStatus
 
 MAIL_LIMIT = limits.MAILS_PER_MAILBOX_MAX
 LARGE_EVENT = {"pools": [{"key": "main", "capacity": 100}], "passing_on": True}  # allows ticket transfers
@@ -59,14 +59,18 @@ async def deliver_mails(platform, event):
     async def is_done():
         planned = await platform.notices.position(0) == (await platform.ledger.head(0)).next_seq - 1
         actions = await platform.notification_settings.actions((await platform.notices.progress()).seq, 1)
-        return planned and not actions and not await platform.notices.search(Wanted(statuses=OPEN), None, 1)
+        return (
+            planned
+            and not actions
+            and not await platform.notices.search(NoticeFilter(statuses=OPEN), None, 1)
+        )
 
     await notification.start()
     try:
         await eventually(is_done)
     finally:
         await notification.stop()
-    sent = await platform.notices.search(Wanted(statuses=frozenset({NoticeStatus.ACCEPTED})), None, 200)
+    sent = await platform.notices.search(NoticeFilter(statuses=frozenset({NoticeStatus.ACCEPTED})), None, 200)
     return Counter(delivery.notice.kind for delivery in sent)
 
 
@@ -324,7 +328,7 @@ async def test_resending_tickets_is_limited_without_changing_response():
 
 async def test_invoice_corrections_are_limited_but_first_invoice_is_not():
     """Each of four orders requests one invoice and two corrections."""
-    async with platform_with_mail_limit(**TAXED) as (platform, event):
+    async with platform_with_mail_limit(**TAXED_EVENT) as (platform, event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         links = [await register_for_link(platform, event) for _ in range(4)]
         buyers = [ADDRESS | {"name": f"Company {number}"} for number in range(3)]

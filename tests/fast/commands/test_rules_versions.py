@@ -26,8 +26,8 @@ from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
 from veltrix.encoding.wire import decode_command
 from veltrix.web.problems import Problem
 
-REGISTRATION = "reg_" + "1" * 32
-SHARED_PAYMENT = RecordPayment(REGISTRATION, "person", amount_minor=100, payment="pay_1")
+REGISTRATION_ID = "reg_" + "1" * 32
+PAYMENT_WITH_ID = RecordPayment(REGISTRATION_ID, "person", amount_minor=100, payment="pay_1")
 
 
 async def append(platform, command):
@@ -46,7 +46,7 @@ async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(mon
         await platform.wait_for_rules_adoption()
         before = await platform.appended()
         with pytest.raises(Problem) as raised:
-            await append(platform, LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,)))
+            await append(platform, LeaveOccurrence(REGISTRATION_ID, "person", "reg_" + "2" * 32, (1,)))
         assert raised.value.code == "upgrade_in_progress"
         assert await platform.appended() == before
 
@@ -54,8 +54,8 @@ async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(mon
 async def test_payment_id_is_dropped_for_rules_version_10():
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
-        assert await append(platform, SHARED_PAYMENT) == RecordPayment(
-            REGISTRATION, "person", amount_minor=100
+        assert await append(platform, PAYMENT_WITH_ID) == RecordPayment(
+            REGISTRATION_ID, "person", amount_minor=100
         )
 
 
@@ -63,9 +63,9 @@ async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monk
     """A new partition goes from version 1 to the newest while the request waits."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 60)
     async with running_platform(rules_version=1) as platform:
-        waiting = asyncio.create_task(append(platform, SHARED_PAYMENT))
+        waiting = asyncio.create_task(append(platform, PAYMENT_WITH_ID))
         await platform.adopt_newest_rules()
-        assert await waiting == SHARED_PAYMENT
+        assert await waiting == PAYMENT_WITH_ID
 
 
 async def test_version_check_is_skipped_under_the_newest_rules(monkeypatch):
@@ -82,8 +82,8 @@ async def test_version_check_is_skipped_under_the_newest_rules(monkeypatch):
 @pytest.mark.parametrize(
     "command",
     [
-        SettleAccount(REGISTRATION),
-        RecordRefund(REGISTRATION, "person", amount_minor=1, source=MoneySource.BY_HAND, seat=1),
+        SettleAccount(REGISTRATION_ID),
+        RecordRefund(REGISTRATION_ID, "person", amount_minor=1, source=MoneySource.BY_HAND, seat=1),
     ],
 )
 async def test_command_or_field_newer_than_pinned_rules_is_refused_not_translated(
@@ -103,7 +103,7 @@ async def test_command_or_field_newer_than_pinned_rules_is_refused_not_translate
 
 
 async def test_version_11_command_is_appended_unchanged_when_pinned_to_11():
-    command = LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,))
+    command = LeaveOccurrence(REGISTRATION_ID, "person", "reg_" + "2" * 32, (1,))
     async with running_platform(rules_version=11) as platform:
         await platform.wait_for_rules_adoption()
         assert await append(platform, command) == command

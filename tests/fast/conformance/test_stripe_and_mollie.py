@@ -17,8 +17,8 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState
 
-CARDS = {"stripe": "card", "mollie": "creditcard"}
-OTHER_UNITS = {"ISK": (500, 50_000), "MGA": (50_000, 500), "UGX": (500, 50_000)}
+CARD_METHOD_BY_PROVIDER = {"stripe": "card", "mollie": "creditcard"}
+NON_ISO_UNIT_AMOUNTS = {"ISK": (500, 50_000), "MGA": (50_000, 500), "UGX": (500, 50_000)}
 """Currencies whose minor unit differs at Stripe, with the amount 500 in (ISO 4217, Stripe) minor units."""
 
 
@@ -41,12 +41,13 @@ async def stripe_harness(tmp_path):
 
 def test_all_currencies_with_non_iso_stripe_units_are_covered():
     assert {code for code, digits in stripe.DIGITS.items() if MINOR_DIGITS[code] != digits} == set(
-        OTHER_UNITS
+        NON_ISO_UNIT_AMOUNTS
     )
 
 
 @pytest.mark.parametrize(
-    ("currency", "iso_amount", "stripe_amount"), [(code, *both) for code, both in OTHER_UNITS.items()]
+    ("currency", "iso_amount", "stripe_amount"),
+    [(code, *both) for code, both in NON_ISO_UNIT_AMOUNTS.items()],
 )
 async def test_amounts_are_converted_to_and_from_stripe_units(
     stripe_harness, currency, iso_amount, stripe_amount
@@ -170,7 +171,7 @@ async def test_mollie_webhook_identifies_our_payment_and_forged_id_is_rejected(t
 async def test_without_methods_only_cards_are_offered(harness):
     """By default, Mollie would offer every method of the account, including bank transfers."""
     page = harness.double.payments[(await harness.adapter.open(harness.account, opening())).id]
-    assert harness.double.methods(page) == [CARDS[harness.double.name]]
+    assert harness.double.methods(page) == [CARD_METHOD_BY_PROVIDER[harness.double.name]]
 
 
 @pytest.mark.parametrize(
@@ -188,7 +189,7 @@ async def test_unsuitable_payment_methods_are_dropped_with_cards_as_fallback(
     account, order = replace(harness.account, methods=methods), opening(currency=currency)
     (page_id,) = {(await harness.adapter.open(account, order)).id for _ in range(2)}
     assert harness.double.methods(harness.double.payments[page_id]) == (
-        offered or [CARDS[harness.double.name]]
+        offered or [CARD_METHOD_BY_PROVIDER[harness.double.name]]
     )
 
 

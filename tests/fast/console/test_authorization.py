@@ -48,7 +48,7 @@ ACCESS_DENIED_CODES = {
     "tickets_link_over",
 }
 # Request bodies that replace an operation's documented example.
-BODIES = {
+REQUEST_BODIES = {
     "replayNotices": {"statuses": ["dead"]},
     "releaseNotices": {"statuses": ["unknown"]},
     "register": person("Grace"),
@@ -168,7 +168,7 @@ async def call_operation(platform: Platform, visitor: Visitor, operation: Operat
         return await client.post(
             path, content=urlencode(fields), headers={"content-type": FORM_MEDIA_TYPES[0]}
         )
-    body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
+    body = REQUEST_BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
     headers = {"idempotency-key": new_idempotency_key()}
     return await client.request(method, path, json=body, headers=headers)
 
@@ -412,7 +412,7 @@ def member_factory(role: Role):
     return create_visitor
 
 
-VISITORS = [
+VISITOR_FACTORIES = [
     *(
         stranger,
         contact,
@@ -430,7 +430,7 @@ VISITORS = [
 ]
 
 
-@pytest.mark.parametrize("create_visitor", VISITORS, ids=lambda factory: factory.__name__)
+@pytest.mark.parametrize("create_visitor", VISITOR_FACTORIES, ids=lambda factory: factory.__name__)
 async def test_every_route_enforces_its_declared_access_and_leaks_no_names(create_visitor):
     async with running_console(provider=UnavailableIdentityProvider(), isolation=PosterlessIsolation()) as (
         platform,

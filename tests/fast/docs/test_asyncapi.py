@@ -20,13 +20,13 @@ from tests.support.wire.examples import FACTS
 from veltrix.encoding.change_webhooks import CHANGE_KINDS
 from veltrix.encoding.public_facts import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
 
-FILE = pages.DOCS / "api/asyncapi.yaml"
-BASE = "https://tickets.example"
+ASYNCAPI_FILE = pages.DOCS / "api/asyncapi.yaml"
+BASE_URL = "https://tickets.example"
 
 
 @cache
 def load_spec() -> dict[str, Any]:
-    spec: dict[str, Any] = yaml.safe_load(FILE.read_text(encoding="utf-8"))
+    spec: dict[str, Any] = yaml.safe_load(ASYNCAPI_FILE.read_text(encoding="utf-8"))
     return spec
 
 
@@ -41,7 +41,7 @@ def test_generated_document_is_up_to_date(request):
         text = yaml.safe_dump(
             document(), sort_keys=False, allow_unicode=True, width=160, default_flow_style=None
         )
-        FILE.write_text(text, encoding="utf-8")
+        ASYNCAPI_FILE.write_text(text, encoding="utf-8")
     assert load_spec() == document(), "pytest --regenerate tests/fast/docs/test_asyncapi.py"
 
 
@@ -54,7 +54,7 @@ def test_every_subscribable_kind_and_the_ping_have_a_described_message():
 
 @pytest.mark.parametrize("kind", sorted(PUBLIC_KINDS))
 def test_posted_fact_matches_only_its_own_schema(kind):
-    posted = json.loads(encode_public_fact(FACTS[kind], BASE))
+    posted = json.loads(encode_public_fact(FACTS[kind], BASE_URL))
     payload_validator(kind).validate(posted)
     other = "event.created" if kind != "event.created" else "event.ended"
     assert not payload_validator(other).is_valid(posted)
@@ -62,7 +62,7 @@ def test_posted_fact_matches_only_its_own_schema(kind):
 
 
 def test_ping_matches_its_schema():
-    posted = json.loads(encode_ping("ntc_1", "acme", "ep_1", 0, BASE))
+    posted = json.loads(encode_ping("ntc_1", "acme", "ep_1", 0, BASE_URL))
     assert posted["type"] == PING
     payload_validator("endpoint.ping").validate(posted)
 

@@ -16,7 +16,7 @@ from veltrix.config.model import SECTIONS, SETTINGS
 
 _COMMAND = re.compile(r"(?<![\w./-])(?:\.venv/bin/)?veltrix ((?:[a-z][a-z-]*)(?: [^`#\n|;&)]*)?)")
 _SETTING = re.compile(rf"`((?:{'|'.join(SECTIONS)})\.[a-z_]+)`")
-NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
+PAGE_PATHS = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
 
 
 def extract_commands(text: str) -> list[str]:
@@ -32,13 +32,13 @@ def extract_commands(text: str) -> list[str]:
     return [match for line in [*spans, *lines] for match in _COMMAND.findall(line)]
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", PAGE_PATHS)
 def test_documented_commands_and_options_exist(name):
     commands = extract_commands(pages.read(ROOT / name))
     assert [(command, word) for command in commands if (word := unknown(command))] == []
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", PAGE_PATHS)
 def test_documented_settings_exist(name):
     named = set(_SETTING.findall(pages.read(ROOT / name)))
     assert {

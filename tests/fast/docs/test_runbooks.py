@@ -15,8 +15,8 @@ from tests.support.observability import promql
 from veltrix.observability.rules.alerts import alerts
 
 RUNBOOKS = pages.DOCS / "runbooks.md"
-NAMES = sorted({alert.name for alert in alerts()})
-PARTS = ["Check", "Fix"]
+ALERT_NAMES = sorted({alert.name for alert in alerts()})
+REQUIRED_PARTS = ["Check", "Fix"]
 
 
 def sections() -> dict[str, str]:
@@ -27,17 +27,17 @@ def sections() -> dict[str, str]:
 
 def test_each_alert_has_exactly_one_section():
     headings = re.findall(r"^### (.+)$", pages.read(RUNBOOKS), re.MULTILINE)
-    assert sorted(headings) == NAMES
+    assert sorted(headings) == ALERT_NAMES
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", ALERT_NAMES)
 def test_section_has_a_check_and_a_fix(name):
     parts = re.findall(r"^- \*\*(.+?)\*\*: (.+)", sections()[name], re.MULTILINE)
-    assert [part for part, _ in parts] == PARTS
+    assert [part for part, _ in parts] == REQUIRED_PARTS
     assert all(len(text) > 10 for _, text in parts)
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", ALERT_NAMES)
 def test_queries_use_existing_metrics_and_labels(name):
     queries = [text for text in re.findall(r"`([^`]+)`", sections()[name]) if "veltrix_" in text]
     assert [error for text in queries for error in promql.unknown_names(text)] == []

@@ -16,8 +16,8 @@ from tests.support.paths import ROOT
 from veltrix import __version__
 
 LINE_MAX = 120
-NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
-ABOUT_RELEASES = {"docs/operators/updating.md", "docs/operators/new.md", "docs/organizers/after-an-update.md"}
+PAGE_PATHS = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
+RELEASE_PAGES = {"docs/operators/updating.md", "docs/operators/new.md", "docs/organizers/after-an-update.md"}
 
 _ONE_LINK = re.compile(r"(?:[-*] |\d+\. )?\(?(?:!?\[[^\]]*\]\([^)\s]+\)|<img [^>]*>|<?https?://\S+)[).,;:]*")
 # A commit hash: 7 to 12, or 40, hex characters with both a letter and a digit, and without an id prefix.
@@ -64,18 +64,18 @@ def find_internals(text: str) -> list[str]:
     return [*_JSON.findall(text), *_RULES_VERSION.findall(text)]
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", PAGE_PATHS)
 def test_prose_lines_are_short(name):
     assert long_lines(pages.read(ROOT / name)) == []
 
 
-@pytest.mark.parametrize("name", [name for name in NAMES if name not in ABOUT_RELEASES])
+@pytest.mark.parametrize("name", [name for name in PAGE_PATHS if name not in RELEASE_PAGES])
 def test_pages_describe_the_present(name):
     """Only the update page and the release notes name a commit or an earlier version."""
     assert list(historical_references(pages.read(ROOT / name), __version__)) == []
 
 
-@pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("docs/organizers/")])
+@pytest.mark.parametrize("name", [name for name in PAGE_PATHS if name.startswith("docs/organizers/")])
 def test_organizers_pages_have_no_internals(name):
     assert find_internals(pages.read(ROOT / name)) == []
 

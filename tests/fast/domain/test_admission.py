@@ -19,7 +19,7 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import category, dummy_payload, event_spec, text, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, text, under_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, ChosenAddOn
 from veltrix.domain.draws import protocol
@@ -69,11 +69,11 @@ class Festival:
             time_zone="UTC",
             pools=(PoolSpec("main", capacity), PoolSpec("extras", capacity=99)),
             categories=(
-                category("all", price_minor=9000),
-                category("first", price_minor=4000, valid_days=("day-1",)),
-                category("timed", price_minor=4000),
-                category("tour", "extras", price_minor=500, addon_to=()),
-                category("meal", "extras", price_minor=700, addon_to=()),
+                make_ticket_type("all", price_minor=9000),
+                make_ticket_type("first", price_minor=4000, valid_days=("day-1",)),
+                make_ticket_type("timed", price_minor=4000),
+                make_ticket_type("tour", "extras", price_minor=500, addon_to=()),
+                make_ticket_type("meal", "extras", price_minor=700, addon_to=()),
             ),
             programme=tuple(ProgrammeItem("10:00", text(row.key), slots=row) for row in rows if slots),
             payment=PaymentTerms(
@@ -89,29 +89,29 @@ class Festival:
     def set_date(self, day):
         self.partition.now_ms = noon_ms(day)
 
-    def ask(self, command, actor=Actor.ORGANIZER):
+    def submit(self, command, actor=Actor.ORGANIZER):
         return self.partition.submit(
             command, self.event, actor=actor, holder=1 if actor is Actor.REGISTRANT else None
         )
 
     def order(self, *tickets, actor=Actor.REGISTRANT, **fields):
-        return self.ask(
+        return self.submit(
             commands.Register("ada", dummy_payload("cmd_ada"), tickets, form_version=1, **fields), actor
         ).decision.subject
 
     def expire(self, order):
         self.partition.now_ms = self.stored(order).hold_deadline_ms
-        self.ask(commands.ExpireHold(order, self.stored(order).hold_number), Actor.SYSTEM)
+        self.submit(commands.ExpireHold(order, self.stored(order).hold_number), Actor.SYSTEM)
         assert self.stored(order).status == "expired"
 
     def draw(self):
         for command in (commands.CloseDraw(), commands.RevealDraw(SECRET), commands.ContinuePromotions()):
-            assert self.ask(command, Actor.SYSTEM).decision.refusal is None
+            assert self.submit(command, Actor.SYSTEM).decision.refusal is None
 
     def stored(self, order):
         return self.state.registrations.get(order)
 
-    def places(self, order):
+    def granted_tickets(self, order):
         """Return the ticket type and price of each ticket or add-on that occupies capacity."""
         stored = self.stored(order)
         seats = stored.seats if stored and stored.status in SEATED else ()
@@ -128,48 +128,48 @@ def first_day_passes(festival):
 
 def first_day_is_cancelled(festival):
     festival.set_date("04-27")
-    assert festival.ask(commands.CancelDay("day-1", refund=True)).facts
+    assert festival.submit(commands.CancelDay("day-1", refund=True)).facts
 
 
 def by_checkout(tickets, meanwhile, **settings):
     meanwhile(festival := Festival(**settings))
-    return festival.places(festival.order(*tickets))
+    return festival.granted_tickets(festival.order(*tickets))
 
 
 def by_box_office(tickets, meanwhile, **settings):
     meanwhile(festival := Festival(**settings))
-    return festival.places(festival.order(*tickets, actor=Actor.ORGANIZER, device="door"))
+    return festival.granted_tickets(festival.order(*tickets, actor=Actor.ORGANIZER, device="door"))
 
 
 def by_organizer(tickets, meanwhile, **settings):
     meanwhile(festival := Festival(**settings))
-    return festival.places(festival.order(*tickets, actor=Actor.ORGANIZER))
+    return festival.granted_tickets(festival.order(*tickets, actor=Actor.ORGANIZER))
 
 
 def by_added_ticket(tickets, meanwhile, **settings):
     festival = Festival(**settings)
     order = festival.order("all")
     meanwhile(festival)
-    festival.ask(commands.AddTicket(order, *tickets))
-    return festival.places(order)[1:]
+    festival.submit(commands.AddTicket(order, *tickets))
+    return festival.granted_tickets(order)[1:]
 
 
 def by_waitlist(tickets, meanwhile, **settings):
     festival = Festival(2, **settings)
     holder, order = festival.order("all", "all"), festival.order(*tickets)
     meanwhile(festival)
-    festival.ask(commands.Cancel(holder))
-    return festival.places(order)
+    festival.submit(commands.Cancel(holder))
+    return festival.granted_tickets(order)
 
 
 def by_approval(tickets, meanwhile, *, declined=False, **settings):
     festival = Festival(needs_approval=True, **settings)
     order = festival.order(*tickets)
     if declined:
-        festival.ask(commands.Decline(order, "ada"))
+        festival.submit(commands.Decline(order, "ada"))
     meanwhile(festival)
-    festival.ask(commands.Approve(order, "ada"))
-    return festival.places(order)
+    festival.submit(commands.Approve(order, "ada"))
+    return festival.granted_tickets(order)
 
 
 def by_approval_after_declining(tickets, meanwhile, **settings):
@@ -180,8 +180,8 @@ def by_late_payment(tickets, meanwhile, **settings):
     festival = Festival(**settings)
     festival.expire(order := festival.order(*tickets))
     meanwhile(festival)
-    festival.ask(commands.RecordPayment(order, "ada", amount_minor=13_000))
-    return festival.places(order)
+    festival.submit(commands.RecordPayment(order, "ada", amount_minor=13_000))
+    return festival.granted_tickets(order)
 
 
 DEFERRED_PATHS = [by_waitlist, by_approval, by_approval_after_declining, by_late_payment]
@@ -215,7 +215,7 @@ def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_
     festival = Festival()
     festival.expire(order := festival.order(*tickets))
     first_day_passes(festival)
-    festival.ask(commands.RecordPayment(order, "ada", amount_minor=13_000))
+    festival.submit(commands.RecordPayment(order, "ada", amount_minor=13_000))
     statement = statement_of(festival.state.event, festival.stored(order))
     assert (statement.due_minor, statement.refundable_minor) == (0, refundable_minor)
 
@@ -225,9 +225,9 @@ def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
     festival = Festival(2, waitlist=Waitlist(1))
     festival.order("all")
     waiting = festival.order("first", "first")
-    assert not festival.places(festival.order("all"))
+    assert not festival.granted_tickets(festival.order("all"))
     first_day_passes(festival)
-    assert festival.places(festival.order("all"))
+    assert festival.granted_tickets(festival.order("all"))
     assert festival.stored(waiting).status == "cancelled"
 
 
@@ -237,7 +237,7 @@ def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
     for _ in range(limits.PROMOTIONS_PER_DECISION + 2):
         festival.order("first")
     first_day_passes(festival)
-    judgements = [festival.ask(commands.ContinuePromotions(), Actor.SYSTEM) for _ in range(2)]
+    judgements = [festival.submit(commands.ContinuePromotions(), Actor.SYSTEM) for _ in range(2)]
     assert [(len(step.facts), step.more) for step in judgements] == [
         (limits.PROMOTIONS_PER_DECISION, True),
         (1, False),
@@ -251,21 +251,21 @@ def test_an_approval_drops_an_addon_whose_slot_is_over():
         "all", addons=(ChosenAddOn(seat=0, category="tour"), ChosenAddOn(seat=0, category="meal"))
     )
     first_day_passes(festival)
-    festival.ask(commands.Approve(order))
-    assert festival.places(order) == [("all", 9000), ("meal", 700)]
+    festival.submit(commands.Approve(order))
+    assert festival.granted_tickets(order) == [("all", 9000), ("meal", 700)]
 
 
 def test_a_late_payment_regains_no_addon_whose_slot_is_over():
     """The add-on's hold has ended with its slot."""
     festival = Festival()
     order = festival.order("all")
-    festival.ask(commands.RecordPayment(order, "ada", amount_minor=9000))
+    festival.submit(commands.RecordPayment(order, "ada", amount_minor=9000))
     festival.set_date("04-29")
-    festival.ask(commands.ChooseAddOn(order, seat=1, category="tour"), Actor.REGISTRANT)
+    festival.submit(commands.ChooseAddOn(order, seat=1, category="tour"), Actor.REGISTRANT)
     festival.set_date("05-01")
-    assert festival.ask(commands.ExpireHold(order, festival.stored(order).hold_number), Actor.SYSTEM).facts
-    festival.ask(commands.RecordPayment(order, "ada", amount_minor=500))
-    assert festival.places(order) == [("all", 9000)]
+    assert festival.submit(commands.ExpireHold(order, festival.stored(order).hold_number), Actor.SYSTEM).facts
+    festival.submit(commands.RecordPayment(order, "ada", amount_minor=500))
+    assert festival.granted_tickets(order) == [("all", 9000)]
 
 
 @pytest.mark.parametrize(
@@ -282,7 +282,9 @@ def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(tick
     order = festival.order(ticket)
     festival.set_date(day)
     assert (
-        festival.ask(commands.ChooseAddOn(order, seat=1, category="meal"), Actor.REGISTRANT).decision.refusal
+        festival.submit(
+            commands.ChooseAddOn(order, seat=1, category="meal"), Actor.REGISTRANT
+        ).decision.refusal
         == refusal
     )
 
@@ -292,8 +294,8 @@ def test_only_organizers_change_a_ticket_after_the_event():
     festival = Festival(slots=False)
     change = commands.Move(festival.order("all"), seat=1, category="timed")
     festival.set_date("05-16")
-    assert festival.ask(change, Actor.REGISTRANT).decision.refusal == "category_not_on_sale"
-    assert festival.ask(change).decision.refusal is None
+    assert festival.submit(change, Actor.REGISTRANT).decision.refusal == "category_not_on_sale"
+    assert festival.submit(change).decision.refusal is None
 
 
 def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
@@ -301,7 +303,7 @@ def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
     festival = Festival(transfer_grace_days=7)
     festival.set_date("04-29")
     order = festival.order("first")
-    festival.ask(commands.ExtendHold(order, 5 * 86_400))
+    festival.submit(commands.ExtendHold(order, 5 * 86_400))
     assert festival.stored(order).hold_deadline_ms == DAYS[0].ends_ms("UTC")
     festival.expire(order)
 
@@ -312,10 +314,10 @@ def test_entries_that_are_verified_after_a_cancellation_do_not_pay_for_that_day(
     orders = [festival.order("first"), festival.order("all")]
     first_day_is_cancelled(festival)
     for order in orders:
-        festival.ask(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
+        festival.submit(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
     festival.set_date("04-29")
     festival.draw()
-    assert [festival.places(order) for order in orders] == [[], [("all", 6000)]]
+    assert [festival.granted_tickets(order) for order in orders] == [[], [("all", 6000)]]
 
 
 def test_winners_of_a_delayed_draw_get_no_past_day():
@@ -323,10 +325,10 @@ def test_winners_of_a_delayed_draw_get_no_past_day():
     festival = Festival(slots=False, draw=DRAW)
     orders = [festival.order("first"), festival.order("first", "all")]
     for order in orders:
-        festival.ask(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
+        festival.submit(commands.VerifyEntry(order, "ada", order), Actor.REGISTRANT)
     first_day_passes(festival)
     festival.draw()
-    assert [festival.places(order) for order in orders] == [[], [("all", 9000)]]
+    assert [festival.granted_tickets(order) for order in orders] == [[], [("all", 9000)]]
     assert festival.stored(orders[0]).status == "cancelled"
 
 
@@ -350,14 +352,14 @@ def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_o
     holder, order = festival.order("all"), festival.order("all", access_code="friend")
     event = festival.state.event
     raised = (replace(event.spec.categories[0], price_minor=12_000), *event.spec.categories[1:])
-    assert festival.ask(commands.ChangeEvent(replace(event.spec, categories=raised), event.version)).facts
+    assert festival.submit(commands.ChangeEvent(replace(event.spec, categories=raised), event.version)).facts
     first_day_passes(festival)
-    festival.ask(commands.Cancel(holder))
+    festival.submit(commands.Cancel(holder))
     # Two thirds of the original 9,000, less the code's 1,000. Cancelling one of the two days halves that.
     for day, price_minor in (("day-1", 5000), ("day-2", 2500)):
-        festival.ask(commands.CancelDay(day, refund=True))
-        festival.ask(commands.RefundDay(order, day))
-        assert festival.places(order) == [("all", price_minor)]
+        festival.submit(commands.CancelDay(day, refund=True))
+        festival.submit(commands.RefundDay(order, day))
+        assert festival.granted_tickets(order) == [("all", price_minor)]
 
 
 @pytest.mark.parametrize(("percent", "price_minor", "status"), [(25, 3000, "held"), (50, 2000, "confirmed")])
@@ -367,18 +369,21 @@ def test_an_added_ticket_earns_the_discount_for_the_whole_order(percent, price_m
         quantity_discounts=(QuantityDiscount(min_tickets=3, percent=percent, all_tickets=True),)
     )
     order = festival.order("first", "first")
-    festival.ask(commands.RecordPayment(order, "ada", amount_minor=6000))
-    festival.ask(commands.AddTicket(order, "first"))
-    assert (festival.places(order), festival.stored(order).status) == ([("first", price_minor)] * 3, status)
+    festival.submit(commands.RecordPayment(order, "ada", amount_minor=6000))
+    festival.submit(commands.AddTicket(order, "first"))
+    assert (festival.granted_tickets(order), festival.stored(order).status) == (
+        [("first", price_minor)] * 3,
+        status,
+    )
 
 
 def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
     """The discount passes to the cheaper ticket."""
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order, event = festival.stored(festival.order("first", "first")), festival.state.event
-    preview = if_moved(event, order, order.seats[1], event.spec.category("all"), festival.partition.now_ms)
-    festival.ask(commands.Move(order.id, seat=2, category="all"))
-    assert festival.places(order.id) == festival.places(festival.order("first", "all"))
+    preview = if_moved(event, order, order.seats[1], event.spec.ticket_type("all"), festival.partition.now_ms)
+    festival.submit(commands.Move(order.id, seat=2, category="all"))
+    assert festival.granted_tickets(order.id) == festival.granted_tickets(festival.order("first", "all"))
     # 9,000 for `all`, plus half of 4,000 for `first`.
     assert preview.total_minor() == 11_000
 
@@ -403,8 +408,8 @@ def test_a_ticket_whose_stated_amount_is_the_usual_price_counts_for_a_later_disc
     """The console submits the displayed price as an explicit amount."""
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order = festival.order("first", actor=Actor.ORGANIZER, paid=True, prices=(4000,))
-    festival.ask(commands.AddTicket(order, "first"))
-    assert festival.places(order) == [("first", 4000), ("first", 2000)]
+    festival.submit(commands.AddTicket(order, "first"))
+    assert festival.granted_tickets(order) == [("first", 4000), ("first", 2000)]
 
 
 def random_command(random, festival):
@@ -441,7 +446,7 @@ def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
             festival.state.lapses, festival.state.settled = Lapses(festival.state.event.spec), False
         command, spec = random_command(random, festival), festival.state.event.spec
         is_buyer = isinstance(command, commands.Register) and random.random() < 0.8
-        for fact in festival.ask(command, Actor.REGISTRANT if is_buyer else Actor.ORGANIZER).facts:
+        for fact in festival.submit(command, Actor.REGISTRANT if is_buyer else Actor.ORGANIZER).facts:
             facts.append(fact)
             if after := fact.registration:
                 violations += unusable_tickets(spec, orders.get(after.id), after, festival.partition.now_ms)

@@ -14,10 +14,10 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.partition import (
-    category,
     dummy_payload,
     event_spec,
     kinds,
+    make_ticket_type,
     under_rules,
     with_capacity,
 )
@@ -46,9 +46,9 @@ from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
 
 ONLINE = PaymentTerms(online=OnlinePayment())
-BOTH = replace(ONLINE, transfer=BankTransfer("We", "DE02", days=14))
-PRICED = (category("std", price_minor=5_000),)
-BY_LINK = {"actor": Actor.REGISTRANT, "holder": 1}
+ONLINE_OR_TRANSFER = replace(ONLINE, transfer=BankTransfer("We", "DE02", days=14))
+PRICED_TICKET_TYPES = (make_ticket_type("std", price_minor=5_000),)
+AS_REGISTRANT = {"actor": Actor.REGISTRANT, "holder": 1}
 # A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "0" * 32)
 
@@ -66,14 +66,16 @@ def change_event(partition, event, spec):
 
 
 def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
-    partition, event = create_event_with_approval(1, categories=PRICED, payment=BOTH, one_per_email=True)
+    partition, event = create_event_with_approval(
+        1, categories=PRICED_TICKET_TYPES, payment=ONLINE_OR_TRANSFER, one_per_email=True
+    )
     judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", BOX))
     (fact,) = judgement.facts
     assert (fact.kind, fact.charges, fact.registration.invoices) == (FactKind.REGISTRATION_APPLIED, (), UNSET)
     state = partition.state_of(event)
     assert (state.pools["main"].taken, len(state.waiting), state.counters.open_applications) == (0, 0, 1)
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
-    checkout = partition.submit(commands.OpenPayment(fact.registration.id, "pay_1"), event, **BY_LINK)
+    checkout = partition.submit(commands.OpenPayment(fact.registration.id, "pay_1"), event, **AS_REGISTRANT)
     assert checkout.decision.refusal is Refusal.PAYMENT_REFUSED
 
 
@@ -92,22 +94,26 @@ def test_added_and_invited_people_need_no_approval():
 def test_one_ticket_type_makes_the_whole_party_apply():
     """Other parties register as usual."""
     partition = under_rules()
-    event = partition.create(event_spec(categories=(category("std"), category("press", needs_approval=True))))
+    event = partition.create(
+        event_spec(categories=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
+    )
     partition.register(event, "std")
     partition.register(event, "std", "press")
     assert partition.statuses(event) == ["confirmed", "applied"]
 
 
 @pytest.mark.parametrize(
-    ("terms", "method"), [(ONLINE, PaymentMethod.ONLINE), (BOTH, PaymentMethod.TRANSFER)]
+    ("terms", "method"), [(ONLINE, PaymentMethod.ONLINE), (ONLINE_OR_TRANSFER, PaymentMethod.TRANSFER)]
 )
 def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(terms, method):
-    partition, event = create_event_with_approval(categories=PRICED, payment=terms, approval_days=3)
+    partition, event = create_event_with_approval(
+        categories=PRICED_TICKET_TYPES, payment=terms, approval_days=3
+    )
     applicant = partition.registered(event)
     change_event(
         partition,
         event,
-        replace(partition.event(event).spec, categories=(category("std", price_minor=9_000),)),
+        replace(partition.event(event).spec, categories=(make_ticket_type("std", price_minor=9_000),)),
     )
     partition.advance_time(3_600)
     assert kinds(partition.submit(commands.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
@@ -119,7 +125,7 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
 
 
 def test_payment_deadline_after_a_late_approval_is_the_event_start():
-    partition, event = create_event_with_approval(categories=PRICED, payment=ONLINE)
+    partition, event = create_event_with_approval(categories=PRICED_TICKET_TYPES, payment=ONLINE)
     applicant, starts_ms = partition.registered(event), partition.event(event).spec.starts_ms()
     partition.now_ms = starts_ms - limits.DAY_MS
     partition.submit(commands.Approve(applicant), event)
@@ -151,8 +157,8 @@ def test_approved_applicants_are_waitlisted_in_order_of_approval():
 def test_a_price_step_that_ran_out_does_not_block_an_approval():
     """The ticket takes a seat of the next step, at the price of the application."""
     steps = (
-        category("early", "main", "early", price_minor=100),
-        category("std", price_minor=200, after="early"),
+        make_ticket_type("early", "main", "early", price_minor=100),
+        make_ticket_type("std", price_minor=200, after="early"),
     )
     partition, event = create_event_with_approval(
         pools=(PoolSpec("main", capacity=5), PoolSpec("early", capacity=1)), categories=steps
@@ -166,7 +172,7 @@ def test_a_price_step_that_ran_out_does_not_block_an_approval():
 
 def test_add_ons_are_decided_with_the_approval():
     """The last place goes to whoever is approved first."""
-    ticket_types = (category("std"), category("dinner", "dinner", addon_to=()))
+    ticket_types = (make_ticket_type("std"), make_ticket_type("dinner", "dinner", addon_to=()))
     partition, event = create_event_with_approval(
         pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)), categories=ticket_types
     )
@@ -179,7 +185,9 @@ def test_add_ons_are_decided_with_the_approval():
 
 def test_registrants_cannot_bypass_approval():
     partition = under_rules()
-    event = partition.create(event_spec(categories=(category("std"), category("press", needs_approval=True))))
+    event = partition.create(
+        event_spec(categories=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
+    )
     regular, applied, approved = (partition.registered(event, key) for key in ("std", "press", "press"))
     partition.submit(commands.Approve(approved), event)
     for command in (
@@ -191,8 +199,11 @@ def test_registrants_cannot_bypass_approval():
         commands.Transfer(approved, "eve", BOX),
         commands.Transfer(approved, "eve", BOX, seat=3),
     ):
-        assert partition.submit(command, event, **BY_LINK).decision.refusal is not None, command
-    assert partition.submit(commands.Transfer(regular, "eve", BOX), event, **BY_LINK).decision.refusal is None
+        assert partition.submit(command, event, **AS_REGISTRANT).decision.refusal is not None, command
+    assert (
+        partition.submit(commands.Transfer(regular, "eve", BOX), event, **AS_REGISTRANT).decision.refusal
+        is None
+    )
     assert partition.submit(commands.Transfer(approved, "eve", BOX), event).decision.refusal is None
 
 
@@ -234,13 +245,15 @@ def test_open_applications_are_bounded(monkeypatch):
 
 
 def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
-    addon = category("dinner", addon_to=(), needs_approval=True)
-    faulty = event_spec(categories=(category("std"), addon), needs_approval=True, series=OfSeries("srs_1"))
+    addon = make_ticket_type("dinner", addon_to=(), needs_approval=True)
+    faulty = event_spec(
+        categories=(make_ticket_type("std"), addon), needs_approval=True, series=OfSeries("srs_1")
+    )
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
     assert oldest_rules_for(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
 
 
-def _any_command(random, partition, event):
+def random_command(random, partition, event):
     registration = random.choice(list(partition.state_of(event).registrations.values()))
     registration_id, seat = registration.id, random.choice(registration.seats).number
     spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
@@ -265,16 +278,16 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     """Only approval admits an applicant, and it neither oversells nor jumps the waitlist."""
     random, partition, journal = Random(seed), under_rules(), JournalSums()
     ticket_types = (
-        *PRICED,
-        category("press", needs_approval=True, price_minor=random.choice([0, 900])),
-        category("dinner", "dinner", addon_to=(), price_minor=700),
+        *PRICED_TICKET_TYPES,
+        make_ticket_type("press", needs_approval=True, price_minor=random.choice([0, 900])),
+        make_ticket_type("dinner", "dinner", addon_to=(), price_minor=700),
     )
     spec = event_spec(
         pools=(PoolSpec("main", capacity=6), PoolSpec("dinner", capacity=2)),
         categories=ticket_types,
         needs_approval=random.random() < 0.5,
         waitlist=random.choice([None, Waitlist(4)]),
-        payment=random.choice([ONLINE, BOTH]),
+        payment=random.choice([ONLINE, ONLINE_OR_TRANSFER]),
     )
     event = partition.create(spec)
     state = partition.state_of(event)
@@ -288,7 +301,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
             tickets = random.choices(["std", "press"], k=random.randint(1, 2))
             judgement = partition.register(event, *tickets, addons=((0, "dinner"),) * random.randint(0, 1))
         else:
-            judgement = partition.submit(_any_command(random, partition, event), event)
+            judgement = partition.submit(random_command(random, partition, event), event)
         for fact in judgement.facts:
             if (after := fact.registration) is None or after.status is RegistrationStatus.REFUSED:
                 continue
@@ -302,7 +315,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
         seated = [order for order in state.registrations.values() if order.status in SEATED]
         places = [ticket.category for order in seated for ticket in order.seats if ticket.has_place]
         for key, pool in state.pools.items():
-            assert pool.taken == sum(key in spec.category(place).pools for place in places)
+            assert pool.taken == sum(key in spec.ticket_type(place).pools for place in places)
             assert pool.taken <= max(pool.capacity, ceilings[key])
         assert state.counters.open_applications == partition.statuses(event).count("applied")
 
@@ -312,5 +325,7 @@ def test_only_the_organizer_gives_an_approved_person_another_address():
     registration_id = partition.register(event).facts[0].registration.id
     partition.submit(commands.Approve(registration_id), event)
     correction = commands.Transfer(registration_id, "eve", BOX, corrects=True)
-    assert partition.submit(correction, event, **BY_LINK).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert (
+        partition.submit(correction, event, **AS_REGISTRANT).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    )
     assert partition.submit(correction, event).decision.refusal is None

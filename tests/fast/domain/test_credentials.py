@@ -25,9 +25,9 @@ commands = st.text(max_size=5).map(lambda text: command_id([text]))
 holders = st.integers(1, 2**32 - 1)
 numbers = st.integers(1, 2**32 - 1)
 SIGNER = Signer(b"s" * 32)
-REG = entity_id(REGISTRATION, 1_800_000_000_000, 3, "cmd_1")
-EVT = entity_id(EVENT, 1_800_000_000_000, 3, "cmd_1")
-CMD = command_id(["one"])
+REGISTRATION_ID = entity_id(REGISTRATION, 1_800_000_000_000, 3, "cmd_1")
+EVENT_ID = entity_id(EVENT, 1_800_000_000_000, 3, "cmd_1")
+COMMAND_ID = command_id(["one"])
 
 
 def verify_link(signer: Signer, text: str, holder: int) -> str | None:
@@ -91,13 +91,13 @@ def test_tag_is_invalid_for_another_registration_event_or_ticket(
 def test_token_signed_with_another_secret_is_invalid(secret: bytes, other_secret: bytes):
     signer, forger = Signer(secret), Signer(other_secret)
     same = secret.ljust(64, b"\0") == other_secret.ljust(64, b"\0")  # HMAC pads a short key with zeros
-    assert (verify_link(signer, forger.link(REG, 1), 1) is not None) == same
-    assert (verify_ticket(signer, forger.ticket(EVT, 1, 1), EVT, 1) is not None) == same
-    assert (signer.read_receipt(forger.receipt(CMD, 0, 1)) is not None) == same
+    assert (verify_link(signer, forger.link(REGISTRATION_ID, 1), 1) is not None) == same
+    assert (verify_ticket(signer, forger.ticket(EVENT_ID, 1, 1), EVENT_ID, 1) is not None) == same
+    assert (signer.read_receipt(forger.receipt(COMMAND_ID, 0, 1)) is not None) == same
 
 
-ALPHABET = "abcdefghijklmnopqrstuvwxyz234567"
-chars = st.characters(exclude_categories=["Cs"]) | st.sampled_from(ALPHABET + "0189=-_ \n\0")
+BASE32_ALPHABET = "abcdefghijklmnopqrstuvwxyz234567"
+chars = st.characters(exclude_categories=["Cs"]) | st.sampled_from(BASE32_ALPHABET + "0189=-_ \n\0")
 
 
 @given(st.integers(0, 200), chars)
@@ -106,9 +106,9 @@ chars = st.characters(exclude_categories=["Cs"]) | st.sampled_from(ALPHABET + "0
 @example(5, "K")
 def test_changing_any_character_invalidates_a_token_unless_only_its_case_differs(position: int, char: str):
     for text, check in (
-        (SIGNER.link(REG, 1), lambda text: verify_link(SIGNER, text, 1) == REG),
-        (SIGNER.ticket(EVT, 7, 1), lambda text: verify_ticket(SIGNER, text, EVT, 1) == 7),
-        (SIGNER.receipt(CMD, 0, 7), lambda text: SIGNER.read_receipt(text) is not None),
+        (SIGNER.link(REGISTRATION_ID, 1), lambda text: verify_link(SIGNER, text, 1) == REGISTRATION_ID),
+        (SIGNER.ticket(EVENT_ID, 7, 1), lambda text: verify_ticket(SIGNER, text, EVENT_ID, 1) == 7),
+        (SIGNER.receipt(COMMAND_ID, 0, 7), lambda text: SIGNER.read_receipt(text) is not None),
     ):
         index = position % len(text)
         changed = text[:index] + char + text[index + 1 :]
@@ -152,7 +152,7 @@ def test_tokens_are_case_insensitive(registration: str, event: str, seat: int, h
 @given(registrations, holders)
 def test_nonzero_padding_bits_in_the_last_character_are_rejected(registration: str, holder: int):
     link = SIGNER.link(registration, holder)
-    accepted = [char for char in ALPHABET if verify_link(SIGNER, link[:-1] + char, holder)]
+    accepted = [char for char in BASE32_ALPHABET if verify_link(SIGNER, link[:-1] + char, holder)]
     assert accepted == [link[-1]]
 
 
@@ -167,12 +167,16 @@ def test_nonzero_padding_bits_in_the_last_character_are_rejected(registration: s
 def test_arbitrary_text_is_rejected_without_raising(text: str):
     """The examples have the prefixes of links (r1), ticket codes (T1) and receipts (d1)."""
     assert verify_link(SIGNER, text, 1) is None
-    assert verify_ticket(SIGNER, text, EVT, 1) is None
+    assert verify_ticket(SIGNER, text, EVENT_ID, 1) is None
     assert SIGNER.read_receipt(text) is None
 
 
 def test_token_of_one_kind_cannot_be_read_as_another():
-    link, ticket, receipt = SIGNER.link(REG, 1), SIGNER.ticket(EVT, 1, 1), SIGNER.receipt(CMD, 0, 1)
+    link, ticket, receipt = (
+        SIGNER.link(REGISTRATION_ID, 1),
+        SIGNER.ticket(EVENT_ID, 1, 1),
+        SIGNER.receipt(COMMAND_ID, 0, 1),
+    )
     assert (link[:2], ticket[:2], receipt[:2]) == (LINK_PREFIX, TICKET_PREFIX, RECEIPT_PREFIX)
     assert SIGNER.read_ticket(link) is None
     assert SIGNER.read_link(receipt) is None

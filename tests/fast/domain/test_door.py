@@ -11,7 +11,15 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, kinds, text, under_rules
+from tests.support.domain.partition import (
+    NOW_MS,
+    Partition,
+    event_spec,
+    kinds,
+    make_ticket_type,
+    text,
+    under_rules,
+)
 from veltrix.domain import commands
 from veltrix.domain.events.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind
@@ -19,7 +27,7 @@ from veltrix.domain.orders.registration import Visits
 from veltrix.domain.outcomes import Refusal
 
 # `day-2` opens after an hour, `rust` requires the workshop add-on, and `bar` admits a ticket twice.
-LISTS = (
+CHECK_IN_LISTS = (
     CheckInList("day-1", text("Day 1")),
     CheckInList("day-2", text("Day 2"), window=Window(NOW_MS + 3_600_000)),
     CheckInList("rust", text("Workshop"), ("rust",)),
@@ -37,8 +45,8 @@ def create_conference(partition: Partition) -> str:
     """Create an open conference with a one-person workshop and four check-in lists."""
     spec = event_spec(
         pools=(PoolSpec("main", capacity=10), PoolSpec("rust", capacity=1)),
-        categories=(category("std"), category("rust", "rust", addon_to=())),
-        check_in_lists=LISTS,
+        categories=(make_ticket_type("std"), make_ticket_type("rust", "rust", addon_to=())),
+        check_in_lists=CHECK_IN_LISTS,
     )
     return partition.create(spec)
 

@@ -9,7 +9,7 @@ from collections import Counter
 
 import pytest
 
-from tests.support.draw_vectors import ENTRIES, LINES, PROOF, ROUNDS, VALUES, file_of
+from tests.support.draw_vectors import ENTRIES, ENTRY_LINES, EXPECTED_VALUES, PROOF, ROUNDS, join_lines
 from veltrix.domain.draws import protocol
 from veltrix.schemas.registration_requests import parse_instant
 
@@ -18,19 +18,19 @@ def test_commitments_entry_ids_and_list_hashes_match_the_test_vectors():
     chain = protocol.QUICKNET
     assert (chain.chain_hash, chain.public_key) == (PROOF["chain_hash"], PROOF["public_key"])
     assert protocol.commitment(PROOF["secret"], chain.chain_hash) == PROOF["commitment"]
-    assert protocol.commitment(PROOF["secret"], None) == VALUES["commitment without a beacon"]
+    assert protocol.commitment(PROOF["secret"], None) == EXPECTED_VALUES["commitment without a beacon"]
     for vector in ENTRIES:
         assert protocol.entry_id(vector.registration) == vector.entry
         assert protocol.short_entry(vector.entry) == vector.short
-    assert protocol.list_file(reversed(LINES)) == file_of(LINES).encode()
-    assert protocol.list_hash(protocol.list_file(LINES)) == PROOF["list_hash"]
-    assert protocol.list_hash(protocol.list_file([])) == VALUES["hash of an empty list"]
+    assert protocol.list_file(reversed(ENTRY_LINES)) == join_lines(ENTRY_LINES).encode()
+    assert protocol.list_hash(protocol.list_file(ENTRY_LINES)) == PROOF["list_hash"]
+    assert protocol.list_hash(protocol.list_file([])) == EXPECTED_VALUES["hash of an empty list"]
 
 
 def test_seeds_and_order_match_the_test_vectors_with_and_without_a_beacon_signature():
     seeds = [protocol.seed(PROOF["secret"], PROOF["list_hash"], sig) for sig in (PROOF["signature"], None)]
-    assert seeds == [VALUES["seed"], VALUES["seed without the signature"]]
-    signed, unsigned = (protocol.drawn_order(seed, reversed(LINES)) for seed in seeds)
+    assert seeds == [EXPECTED_VALUES["seed"], EXPECTED_VALUES["seed without the signature"]]
+    signed, unsigned = (protocol.drawn_order(seed, reversed(ENTRY_LINES)) for seed in seeds)
     for vector in ENTRIES:
         assert signed[vector.place - 1] == unsigned[vector.place_without_signature - 1] == vector.entry
 
@@ -44,8 +44,8 @@ def test_draw_uses_the_first_beacon_round_at_least_30_seconds_after_closing(clos
 
 def test_every_entry_is_equally_likely_to_be_first():
     """Over 2,000 seeds, each of five entries should be first 400 times, with a standard deviation of 18."""
-    win_counts = Counter(protocol.drawn_order(f"{number:064x}", LINES)[0] for number in range(2_000))
-    assert all(330 < win_counts[entry] < 470 for entry in LINES)
+    win_counts = Counter(protocol.drawn_order(f"{number:064x}", ENTRY_LINES)[0] for number in range(2_000))
+    assert all(330 < win_counts[entry] < 470 for entry in ENTRY_LINES)
 
 
 def test_secret_of_the_wrong_length_is_rejected():

@@ -13,7 +13,7 @@ from dataclasses import fields, replace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, category, dummy_payload, with_capacity
+from tests.support.domain.partition import NOW_MS, dummy_payload, make_ticket_type, with_capacity
 from tests.support.draws import OPEN_FOR_MS, SECRET, SIGNATURE, PartitionDraw
 from tests.support.wire.examples import BODIES, WITHOUT_EVENT
 from veltrix.domain import commands, limits
@@ -37,12 +37,12 @@ BOX = dummy_payload("cmd_" + "0" * 32)
 EVENT_SETTINGS = {
     "pools": (PoolSpec("main", capacity=4), PoolSpec("side", capacity=1)),
     "categories": (
-        category("std"),
-        category("vip", "side"),
-        category("secret", "side", hidden=True),
-        category("early", "side", window=Window(closes_ms=NOW_MS)),
-        category("late", "side", window=Window(opens_ms=NOW_MS + OPEN_FOR_MS)),
-        category("dinner", addon_to=()),
+        make_ticket_type("std"),
+        make_ticket_type("vip", "side"),
+        make_ticket_type("secret", "side", hidden=True),
+        make_ticket_type("early", "side", window=Window(closes_ms=NOW_MS)),
+        make_ticket_type("late", "side", window=Window(opens_ms=NOW_MS + OPEN_FOR_MS)),
+        make_ticket_type("dinner", addon_to=()),
     ),
     "waitlist": Waitlist(20),
 }
@@ -269,7 +269,7 @@ def test_the_audit_accepts_a_winner_whose_day_was_cancelled():
         days=days,
         starts_local=days[0].starts_local,
         ends_local=days[1].ends_local,
-        categories=(category("std", valid_days=("day-1",)),),
+        categories=(make_ticket_type("std", valid_days=("day-1",)),),
     )
     entry = draw.enter()
     draw.close()

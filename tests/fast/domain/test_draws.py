@@ -15,8 +15,8 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.conformance.batches import gateway, rows
-from tests.support.domain.partition import NOW_MS, category, dummy_payload, kinds, with_capacity
-from tests.support.domain.random_commands import ENDS_S
+from tests.support.domain.partition import NOW_MS, dummy_payload, kinds, make_ticket_type, with_capacity
+from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import commands, limits
@@ -41,7 +41,10 @@ from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
 
-PAID = {"categories": (category("std", price_minor=5_000),), "payment": PaymentTerms(online=OnlinePayment())}
+PAID_EVENT_SETTINGS = {
+    "categories": (make_ticket_type("std", price_minor=5_000),),
+    "payment": PaymentTerms(online=OnlinePayment()),
+}
 # A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "0" * 32)
 
@@ -185,7 +188,10 @@ def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries
 def test_late_arrivals_stay_under_the_unpaid_limit():
     """Unverified entries stockpiled before closing must not bypass the limit."""
     draw = PartitionDraw(
-        9, **PAID, seats_per_registration=1, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1)
+        9,
+        **PAID_EVENT_SETTINGS,
+        seats_per_registration=1,
+        unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1),
     )
     first, second = (draw.request(origin=Origin("network", "box")) for _ in range(2))
     draw.close()
@@ -197,8 +203,8 @@ def test_late_arrivals_stay_under_the_unpaid_limit():
 
 def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type():
     """Unlike a listed entry, a late one needs no unique mailbox."""
-    categories = (category("free"), *PAID["categories"])
-    terms = PAID | {"categories": categories, "seats_per_registration": 1}
+    categories = (make_ticket_type("free"), *PAID_EVENT_SETTINGS["categories"])
+    terms = PAID_EVENT_SETTINGS | {"categories": categories, "seats_per_registration": 1}
     draw = PartitionDraw(9, **terms, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1))
     listed = draw.enter("free")
     move = commands.Move(listed, seat=1, category="std", origin=Origin("network", "box"))
@@ -213,8 +219,8 @@ def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type()
 
 def test_an_unverified_entry_does_not_keep_a_ticket_on_sale():
     """An unverified entry never expires, so it could otherwise keep an early price for months."""
-    early = replace(category("early"), window=Window(opens_ms=None, closes_ms=NOW_MS + 1_000))
-    draw = PartitionDraw(categories=(early, category("std")))
+    early = replace(make_ticket_type("early"), window=Window(opens_ms=None, closes_ms=NOW_MS + 1_000))
+    draw = PartitionDraw(categories=(early, make_ticket_type("std")))
     in_time, late = draw.request("early"), draw.request("early")
     draw.partition.advance_time(2)
     assert draw.verify(in_time).decision.refusal is None
@@ -236,7 +242,7 @@ def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
 
 def test_confirming_a_hold_gives_an_entry_no_seat():
     """One mailed code serves to confirm a hold or to verify an entry, so the rules must check which."""
-    draw = PartitionDraw(**PAID)
+    draw = PartitionDraw(**PAID_EVENT_SETTINGS)
     entry = draw.request(origin=Origin("network", "box"))
     assert (
         draw.submit(commands.ConfirmHold(entry, mailbox="box"), Actor.REGISTRANT).decision.refusal
@@ -245,7 +251,7 @@ def test_confirming_a_hold_gives_an_entry_no_seat():
 
 
 def test_winners_and_promoted_entries_have_three_days_to_pay():
-    draw = PartitionDraw(1, **PAID)
+    draw = PartitionDraw(1, **PAID_EVENT_SETTINGS)
     entries = [draw.enter() for _ in range(2)]
     assert not any(draw.partition.registration(entry).account.charges for entry in entries)
     winner, _ = drawn_registrations(draw.finish())
@@ -256,7 +262,7 @@ def test_winners_and_promoted_entries_have_three_days_to_pay():
 
 def test_addons_wait_in_the_drawn_order():
     pools = (PoolSpec("main", capacity=9), PoolSpec("side", capacity=1))
-    ticket_types = (category("std"), category("dinner", "side", addon_to=()))
+    ticket_types = (make_ticket_type("std"), make_ticket_type("dinner", "side", addon_to=()))
     draw = PartitionDraw(pools=pools, categories=ticket_types, waitlist=Waitlist(9))
     order = published_order([draw.enter(addons=((0, "dinner"),)) for _ in range(6)], seats=9)
     draw.finish()
@@ -349,7 +355,7 @@ def test_draw_stops_when_its_event_is_cancelled_or_over(is_cancelled):
     draw.enter()
     draw.close()
     draw.reveal()
-    draw.submit(commands.CancelEvent()) if is_cancelled else draw.partition.advance_time(ENDS_S)
+    draw.submit(commands.CancelEvent()) if is_cancelled else draw.partition.advance_time(UNTIL_EVENT_END_S)
     judgement = draw.submit(commands.ContinuePromotions())
     assert (judgement.facts, judgement.more) == ([], False)
 
@@ -375,8 +381,8 @@ def run_random_draw(seed, mode):
         beacon=random.random() < 0.5,
         pools=(PoolSpec("main", random.randint(2, 9)), PoolSpec("side", capacity=2)),
         categories=(
-            category("std", price_minor=random.choice([0, 900])),
-            category("tea", "side", addon_to=()),
+            make_ticket_type("std", price_minor=random.choice([0, 900])),
+            make_ticket_type("tea", "side", addon_to=()),
         ),
         payment=PaymentTerms(online=OnlinePayment()),
         waitlist=Waitlist(random.randint(1, 9), mode),

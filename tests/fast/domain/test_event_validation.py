@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.domain.partition import category, event_spec, text
+from tests.support.domain.partition import event_spec, make_ticket_type, text
 from tests.support.wire.examples import SPEC
 from veltrix.domain import limits
 from veltrix.domain.events.event import (
@@ -81,13 +81,13 @@ def form_changes(*questions: Question, **changes: Any) -> dict[str, Any]:
 
 
 YES_NO_QUESTION = Question("a", VALID_SPEC.title, QuestionKind.YES_NO)
-DEPENDENT = Question("b", VALID_SPEC.title, only_if=Condition("a", ("true",)))
+DEPENDENT_QUESTION = Question("b", VALID_SPEC.title, only_if=Condition("a", ("true",)))
 
 # (overrides of VALID_SPEC, the faulty field, part of the fault's text or code)
 INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
-    (form_changes(DEPENDENT, YES_NO_QUESTION), "form.questions.b.only_if", "condition_answer"),
+    (form_changes(DEPENDENT_QUESTION, YES_NO_QUESTION), "form.questions.b.only_if", "condition_answer"),
     (
-        form_changes(YES_NO_QUESTION, replace(DEPENDENT, scope=QuestionScope.SEAT)),
+        form_changes(YES_NO_QUESTION, replace(DEPENDENT_QUESTION, scope=QuestionScope.SEAT)),
         "form.questions.b.only_if",
         "condition_scope",
     ),
@@ -143,7 +143,7 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     ({"pools": (PoolSpec("main", -1),)}, "pools.main.capacity", "is -1"),
     ({"pools": (PoolSpec("main", capacity=10_000_001),)}, "pools.main.capacity", "is 10000001"),
     ({"categories": ()}, "categories", "has 0 entries"),
-    ({"categories": tuple(category(f"c{n}") for n in range(51))}, "categories", "has 51 entries"),
+    ({"categories": tuple(make_ticket_type(f"c{n}") for n in range(51))}, "categories", "has 51 entries"),
     ({"categories": (STD, STD)}, "categories", "has a key twice"),
     (ticket_type_changes(key="Std"), "categories", "is no key"),
     (ticket_type_changes(title=text("")), "categories.std.title.values.en", "is blank"),
@@ -213,7 +213,7 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
         "is no category",
     ),
 ]
-DINNER = category("dinner", addon_to=("std",))
+DINNER = make_ticket_type("dinner", addon_to=("std",))
 BATCH = CodeBatch("press", count=10, effect=AccessCode("", uses=1))
 TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", days=14, remind_days=3)
 
@@ -224,9 +224,9 @@ def bank_transfer_changes(**changes: Any) -> dict[str, Any]:
 
 
 DRAW = Draw(VALID_SPEC.starts_ms() - 1)
-EARLY = {
+EARLY_BIRD_SETTINGS = {
     "pools": (POOL, PoolSpec("early", capacity=2)),
-    "categories": (category("early", "main", "early"), category("std", after="early")),
+    "categories": (make_ticket_type("early", "main", "early"), make_ticket_type("std", after="early")),
 }
 INVALID_CASES += [
     ({"draw": replace(DRAW, payment_days=0)}, "draw.payment_days", "0"),
@@ -234,7 +234,7 @@ INVALID_CASES += [
     ({"draw": DRAW, "needs_approval": True}, "draw", "draw_with_approval"),
     ({"draw": DRAW, "invited_only": True}, "draw", "draw_invited_only"),
     ({"draw": DRAW, "series": OfSeries("srs_1")}, "draw", "draw_in_series"),
-    ({"draw": DRAW, **EARLY}, "draw", "draw_price_steps"),
+    ({"draw": DRAW, **EARLY_BIRD_SETTINGS}, "draw", "draw_price_steps"),
     (ticket_type_changes(addon_to=()), "categories", "are all add-ons"),
     ({"approval_days": 0}, "approval_days", "0"),
     ({"needs_approval": True, "series": OfSeries("srs_1")}, "needs_approval", "series"),
@@ -350,7 +350,10 @@ INVALID_CASES += [
     (
         {
             "payment": PaymentTerms(at_door=True),
-            "categories": (replace(STD, price_minor=1), category("vip", price_minor=1, currency="CHF")),
+            "categories": (
+                replace(STD, price_minor=1),
+                make_ticket_type("vip", price_minor=1, currency="CHF"),
+            ),
         },
         "payment",
         "needs one currency",
@@ -366,10 +369,10 @@ INVALID_CASES += [
     ({"refund_steps": (RefundStep(hours=24, percent=0),)}, "refund_steps", "refund_step"),
 ]
 TALK = ProgrammeItem("09:30", text("Opening"))
-DAY = CheckInList("day-1", text("Day 1"), ("std",))
+DAY_CHECK_IN_LIST = CheckInList("day-1", text("Day 1"), ("std",))
 INVALID_CASES += [
     (
-        {"check_in_lists": tuple(replace(DAY, key=f"d{n}") for n in range(51))},
+        {"check_in_lists": tuple(replace(DAY_CHECK_IN_LIST, key=f"d{n}") for n in range(51))},
         "check_in_lists",
         "has 51 entries",
     ),
@@ -377,21 +380,21 @@ INVALID_CASES += [
     ({"programme": (replace(TALK, time="9.30"),)}, "programme.0.time", "no_clock"),
     ({"programme": (TALK, replace(TALK, day=61))}, "programme.1.day", "is 61"),
     ({"programme": (replace(TALK, details=text(" ")),)}, "programme.0.details.values.en", "is blank"),
-    ({"check_in_lists": (DAY, DAY)}, "check_in_lists", "has a key twice"),
-    ({"check_in_lists": (replace(DAY, key="Day 1"),)}, "check_in_lists", "is not a key"),
+    ({"check_in_lists": (DAY_CHECK_IN_LIST, DAY_CHECK_IN_LIST)}, "check_in_lists", "has a key twice"),
+    ({"check_in_lists": (replace(DAY_CHECK_IN_LIST, key="Day 1"),)}, "check_in_lists", "is not a key"),
     (
-        {"check_in_lists": (replace(DAY, title=text(" ")),)},
+        {"check_in_lists": (replace(DAY_CHECK_IN_LIST, title=text(" ")),)},
         "check_in_lists.day-1.title.values.en",
         "is blank",
     ),
     (
-        {"check_in_lists": (replace(DAY, categories=("vip",)),)},
+        {"check_in_lists": (replace(DAY_CHECK_IN_LIST, categories=("vip",)),)},
         "check_in_lists.day-1.categories",
         "is not a category",
     ),
-    ({"check_in_lists": (replace(DAY, times=-1),)}, "check_in_lists.day-1.times", "is -1"),
+    ({"check_in_lists": (replace(DAY_CHECK_IN_LIST, times=-1),)}, "check_in_lists.day-1.times", "is -1"),
     (
-        {"check_in_lists": (replace(DAY, window=Window(opens_ms=2, closes_ms=1)),)},
+        {"check_in_lists": (replace(DAY_CHECK_IN_LIST, window=Window(opens_ms=2, closes_ms=1)),)},
         "check_in_lists.day-1.window",
         "closes before it opens",
     ),
@@ -411,11 +414,14 @@ def with_slots(**changes: Any) -> dict[str, Any]:
     }
 
 
-TIMED, CLOSED = replace(VALID_SPEC, **with_slots()), replace(VALID_SPEC, **with_slots(closed=(1,)))
+SPEC_WITH_SLOTS, SPEC_WITH_CLOSED_SLOT = (
+    replace(VALID_SPEC, **with_slots()),
+    replace(VALID_SPEC, **with_slots(closed=(1,))),
+)
 LONG_ROWS = tuple(with_slots(key=key, count=1001)["programme"][0] for key in "ab")
 INVALID_CASES += [
     (with_slots(key="A b"), "programme.0.slots.key", "is not a key"),
-    (with_slots() | {"check_in_lists": (DAY,)}, "programme.0.slots.key", "slot_key_taken"),
+    (with_slots() | {"check_in_lists": (DAY_CHECK_IN_LIST,)}, "programme.0.slots.key", "slot_key_taken"),
     (with_slots(closed=(3,)), "programme.0.slots.closed", "is 3"),
     (with_slots(categories=("x",)), "programme.0.slots.categories", "'x'"),
     (with_slots(categories=()), "programme.0.slots.categories", "slot_categories"),
@@ -425,7 +431,7 @@ INVALID_CASES += [
     ({"programme": LONG_ROWS}, "programme", "many_slots"),
     (ticket_type_changes(valid_days=("x",)), "categories.std.days", "not_a_day"),
     (
-        {"categories": (category("std"), category("x", addon_to=(), valid_days=()))},
+        {"categories": (make_ticket_type("std"), make_ticket_type("x", addon_to=(), valid_days=()))},
         "categories.x.days",
         "days_of_addon",
     ),
@@ -433,18 +439,18 @@ INVALID_CASES += [
 SEVERAL_POOLS = tuple(PoolSpec(f"p{n}", 1) for n in range(13))
 
 
-FIRST = Day("first", VALID_SPEC.starts_local, VALID_SPEC.ends_local)
-SECOND = Day("second", "2027-05-02T10:00", "2027-05-02T18:00")
-MANY_DAYS = tuple(replace(FIRST, key=f"d{n}", cancelled=n > 0) for n in range(limits.EVENT_DAYS_MAX + 1))
+FIRST_DAY = Day("first", VALID_SPEC.starts_local, VALID_SPEC.ends_local)
+SECOND_DAY = Day("second", "2027-05-02T10:00", "2027-05-02T18:00")
+MANY_DAYS = tuple(replace(FIRST_DAY, key=f"d{n}", cancelled=n > 0) for n in range(limits.EVENT_DAYS_MAX + 1))
 INVALID_CASES += [
     ({"join_url": "http://meet.example.org"}, "join_url", "no_join_url"),
     ({"days": MANY_DAYS}, "days", f"has {len(MANY_DAYS)} entries"),
-    ({"days": (FIRST, replace(FIRST, cancelled=True))}, "days", "day_twice"),
-    ({"days": (FIRST,), "series": OfSeries("srs_1")}, "days", "days_in_series"),
-    ({"days": (replace(FIRST, key="Day 1"),)}, "days.0.key", "Day 1"),
-    ({"days": (FIRST, replace(FIRST, key="second"))}, "days.1.starts_local", "day_overlap"),
-    ({"days": (replace(FIRST, cancelled=True),)}, "days", "no_day_left"),
-    ({"days": (FIRST, SECOND)}, "starts_local", "follows_days"),
+    ({"days": (FIRST_DAY, replace(FIRST_DAY, cancelled=True))}, "days", "day_twice"),
+    ({"days": (FIRST_DAY,), "series": OfSeries("srs_1")}, "days", "days_in_series"),
+    ({"days": (replace(FIRST_DAY, key="Day 1"),)}, "days.0.key", "Day 1"),
+    ({"days": (FIRST_DAY, replace(FIRST_DAY, key="second"))}, "days.1.starts_local", "day_overlap"),
+    ({"days": (replace(FIRST_DAY, cancelled=True),)}, "days", "no_day_left"),
+    ({"days": (FIRST_DAY, SECOND_DAY)}, "starts_local", "follows_days"),
     (
         {"quantity_discounts": (QuantityDiscount(min_tickets=2, percent=5),) * 6},
         "quantity_discounts",
@@ -489,7 +495,9 @@ def test_event_needs_at_least_one_pool_and_ticket_type():
 
 def test_ticket_type_with_too_many_pools_is_rejected():
     spec = replace(
-        VALID_SPEC, pools=SEVERAL_POOLS, categories=(category("std", *(pool.key for pool in SEVERAL_POOLS)),)
+        VALID_SPEC,
+        pools=SEVERAL_POOLS,
+        categories=(make_ticket_type("std", *(pool.key for pool in SEVERAL_POOLS)),),
     )
     assert [recorded(fault) for fault in check_spec(spec)] == ["categories.std.pools names 13"]
 
@@ -517,7 +525,7 @@ FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
         "pools",
         "is missing",
     ),
-    ({"categories": (category("vip"),)}, True, "categories", "is missing"),
+    ({"categories": (make_ticket_type("vip"),)}, True, "categories", "is missing"),
     (
         {"pools": (POOL, PoolSpec("side", capacity=1)), **ticket_type_changes(pools=("main", "side"))},
         True,
@@ -532,7 +540,7 @@ FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
         "is fixed once published",
     ),
     (
-        {"categories": (replace(STD, addon_to=()), category("vip"))},
+        {"categories": (replace(STD, addon_to=()), make_ticket_type("vip"))},
         True,
         "categories.std.addon_to",
         "is fixed once published",
@@ -565,7 +573,7 @@ def test_a_change_is_checked_like_a_new_specification():
         {
             "categories": (
                 replace(STD, price_minor=5, window=Window(opens_ms=None, closes_ms=1)),
-                category("vip"),
+                make_ticket_type("vip"),
             )
         },
         form_changes(OTHER_QUESTION, version=3),
@@ -603,9 +611,9 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
         lambda: check_entered_draw(
             replace(entered, spec=proving), replace(proving, pools=()), DRAW.closes_ms
         ),
-        lambda: check_change(TIMED, VALID_SPEC, published=True),
-        lambda: check_booked_slots(TIMED, CLOSED, {"day-1/1": 1}),
-        lambda: check_sold_days(replace(VALID_SPEC, days=(FIRST,)), VALID_SPEC),
+        lambda: check_change(SPEC_WITH_SLOTS, VALID_SPEC, published=True),
+        lambda: check_booked_slots(SPEC_WITH_SLOTS, SPEC_WITH_CLOSED_SLOT, {"day-1/1": 1}),
+        lambda: check_sold_days(replace(VALID_SPEC, days=(FIRST_DAY,)), VALID_SPEC),
     ]
     for check in checks:
         check()

@@ -1,7 +1,7 @@
 """Tests correcting a mistyped e-mail address in a group registration.
 
-The contact placed the order; a friend is an attendee with their own ticket link (`by_ticket`). Links and
-ticket codes are signed for a holder version, which starts at 1 and is raised to invalidate them.
+The contact placed the order; a friend is an attendee with their own ticket link (`submit_as_attendee`). Links
+and ticket codes are signed for a holder version, which starts at 1 and is raised to invalidate them.
 `link_holders()` lists the versions whose links still work. `Transfer(corrects=True)` corrects the contact's
 address, and `ChangeAnswers` a friend's.
 
@@ -13,7 +13,12 @@ from __future__ import annotations
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import by_ticket, conference, registration_after, submit_as_buyer
+from tests.support.domain.conference import (
+    conference,
+    registration_after,
+    submit_as_attendee,
+    submit_as_buyer,
+)
 from tests.support.domain.partition import dummy_payload, under_rules
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands
@@ -37,7 +42,7 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     party = registration_after(partition.register(event, "std", "std", guests=(None, "old")))
     ticket = party.seats[1]
     change = commands.ChangeAnswers(party.id, "new", dummy_payload("cmd_" + "1" * 32), form_version=1)
-    (fact,) = by_ticket(partition, party, ticket, change).facts
+    (fact,) = submit_as_attendee(partition, party, ticket, change).facts
     after = fact.registration.seats[1]
     assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
     assert after.link_holders() == [2 if version >= VERSION_8 else 1]
@@ -70,7 +75,7 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
         friends and version < NEWEST_RULES,
     ]
     claim = commands.ChangeAnswers(party.id, "friend", dummy_payload("cmd_" + "2" * 32), form_version=1)
-    claimed = registration_after(by_ticket(partition, corrected, corrected.seats[1], claim))
+    claimed = registration_after(submit_as_attendee(partition, corrected, corrected.seats[1], claim))
     after_cancel = registration_after(submit_as_buyer(partition, claimed, commands.Cancel(party.id)))
     friend_keeps_ticket = version == VERSION_7 and not friends
     # Cancelling a whole registration changes its status, but not its tickets' `active` flags.
@@ -96,7 +101,7 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     # Ben is notified only if his code changed, that is, at holder version 2.
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]
     change = commands.ChangeAnswers(party.id, "benjamin", dummy_payload("cmd_" + "2" * 32), form_version=1)
-    changed = registration_after(by_ticket(partition, corrected, ticket, change))
+    changed = registration_after(submit_as_attendee(partition, corrected, ticket, change))
     assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
     transfer = commands.Transfer(party.id, "eve", dummy_payload("cmd_" + "3" * 32), ticket.number)
     received = submit_as_buyer(partition, changed, transfer).facts[-1].registration

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
@@ -78,7 +78,7 @@ def test_transferring_tickets_does_not_free_the_invitation(seat):
 def test_a_late_payment_seats_an_invitation_only_once(registers_again, statuses):
     """An expired registration is not reinstated if another has used the invitation since."""
     paid = {
-        "categories": (category("std", price_minor=500),),
+        "categories": (make_ticket_type("std", price_minor=500),),
         "payment": PaymentTerms(online=OnlinePayment()),
     }
     partition, event = create_invitation_only_event(**paid)

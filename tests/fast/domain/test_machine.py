@@ -28,7 +28,7 @@ from tests.support.domain.random_commands import (
     Intent,
     any_intent,
     any_spec,
-    of_kind,
+    random_intent_of_kind,
 )
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain import limits
@@ -66,7 +66,7 @@ class RulesMachine(RuleBasedStateMachine):
         self.model = (Naive if self.rules_version < VERSION_4 else NaiveTicketing)(self.promotions_max)
         self.model.sells_after_the_end = self.rules_version < 13
         self.model.promotes_with_addons = self.rules_version >= 13
-        self.asker = CommandGenerator(self.partition, [])
+        self.generator = CommandGenerator(self.partition, [])
         self.replica = PartitionState(0)
         self.decided: set[str] = set()
 
@@ -78,13 +78,13 @@ class RulesMachine(RuleBasedStateMachine):
             note_step(f"{spec}")
             judgement = self.decide(self.partition.envelope(CreateEvent(spec, "key_hash")))
             assert judgement.decision.outcome is Outcome.ACCEPTED, judgement.decision.detail
-            self.asker.events.append(judgement.decision.event)
+            self.generator.events.append(judgement.decision.event)
             self.decide(self.partition.envelope(OpenEvent(), judgement.decision.event))
 
     @rule(random=st.randoms(use_true_random=True))
     def register_several(self, random: Random) -> None:
         for _ in range(random.randint(1, 5)):
-            self.act(of_kind("register", random, self.model_version))
+            self.act(random_intent_of_kind("register", random, self.model_version))
 
     @rule(random=st.randoms(use_true_random=True))
     def run_any_command(self, random: Random) -> None:
@@ -93,7 +93,7 @@ class RulesMachine(RuleBasedStateMachine):
     def act(self, intent: Intent) -> None:
         """Turn a generated intent into a command and decide it, if the model supports it."""
         note_step(f"{intent}")
-        envelope = self.asker.envelope(intent)
+        envelope = self.generator.envelope(intent)
         if envelope is not None and self._is_modelled(envelope):
             self.decide(envelope)
 
@@ -210,7 +210,7 @@ def check_registrations(state: EventState, model_event: ModelEvent) -> None:
     for model_order in model_event.registrations:
         registration = state.registrations[model_order.id]
         assert registration is not None
-        assert summarize_registration(registration) == summarize_claim(model_order)
+        assert summarize_registration(registration) == summarize_model_registration(model_order)
 
 
 def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
@@ -314,7 +314,7 @@ def summarize_registration(registration: Registration) -> tuple[object, ...]:
     )
 
 
-def summarize_claim(model_order: ModelRegistration) -> tuple[object, ...]:
+def summarize_model_registration(model_order: ModelRegistration) -> tuple[object, ...]:
     """Return the model's registration in the format of `summarize_registration`."""
     return (
         model_order.arrival,

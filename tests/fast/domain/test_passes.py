@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import Partition, category, event_spec, under_rules
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type, under_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES
@@ -32,13 +32,15 @@ PASS_SALE = event_spec(
     slug="card",
     seats_per_registration=2,
     ends_local="2037-05-01T18:00",
-    categories=(category("card", price_minor=9_000, card=PassTerms(visits=10, months=12, ticket="std")),),
+    categories=(
+        make_ticket_type("card", price_minor=9_000, card=PassTerms(visits=10, months=12, ticket="std")),
+    ),
     payment=PaymentTerms(at_door=True),
     returning=False,
 )
 OCCURRENCE = event_spec(
     2,
-    categories=(category("std", price_minor=1_200),),
+    categories=(make_ticket_type("std", price_minor=1_200),),
     payment=PaymentTerms(at_door=True),
     waitlist=Waitlist(5),
 )
@@ -51,7 +53,7 @@ def partition():
 
 
 @pytest.fixture
-def card(partition):
+def paid_pass(partition):
     """A paid pass for ten visits that costs 90 euros."""
     return record_payment(
         partition, registration_after(partition.register(partition.create(PASS_SALE), "card"))
@@ -82,29 +84,29 @@ def reload_pass(partition, card):
     return partition.state.events[card.event].registrations[card.id]
 
 
-def test_pass_allows_only_its_number_of_visits(partition: Partition, card):
+def test_pass_allows_only_its_number_of_visits(partition: Partition, paid_pass):
     """A repeated visit id counts once, and a returned visit can be used again."""
     visits = [f"v{number}" for number in range(10)]
-    use_visits(partition, card, *visits, "v3")
-    assert visits_left(PASS_SALE, reload_pass(partition, card)) == 0
-    assert use_visits(partition, card, "v10").decision.refusal is Refusal.CARD_USED_UP
-    return_visit(partition, card, "v0")
-    assert return_visit(partition, card, "v0").facts == []
-    assert use_visits(partition, card, "v10").decision.refusal is None
-    assert visits_left(PASS_SALE, reload_pass(partition, card)) == 0
+    use_visits(partition, paid_pass, *visits, "v3")
+    assert visits_left(PASS_SALE, reload_pass(partition, paid_pass)) == 0
+    assert use_visits(partition, paid_pass, "v10").decision.refusal is Refusal.CARD_USED_UP
+    return_visit(partition, paid_pass, "v0")
+    assert return_visit(partition, paid_pass, "v0").facts == []
+    assert use_visits(partition, paid_pass, "v10").decision.refusal is None
+    assert visits_left(PASS_SALE, reload_pass(partition, paid_pass)) == 0
 
 
-def test_using_a_visit_sends_no_mail(partition: Partition, card):
+def test_using_a_visit_sends_no_mail(partition: Partition, paid_pass):
     """The registration for the occurrence has its own mail."""
-    (fact,) = use_visits(partition, card, "v").facts
+    (fact,) = use_visits(partition, paid_pass, "v").facts
     assert addressees(fact) == []
 
 
-def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: Partition, card):
-    until_ms = valid_until_ms(PASS_SALE, card)
+def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: Partition, paid_pass):
+    until_ms = valid_until_ms(PASS_SALE, paid_pass)
     assert datetime.fromtimestamp(until_ms / 1000, UTC).isoformat() == "2028-01-15T23:00:00+00:00"
-    assert use_visits(partition, card, "v1", starts_ms=until_ms).decision.refusal is Refusal.CARD_USED_UP
-    assert use_visits(partition, card, "v2", starts_ms=until_ms - 1).decision.refusal is None
+    assert use_visits(partition, paid_pass, "v1", starts_ms=until_ms).decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, paid_pass, "v2", starts_ms=until_ms - 1).decision.refusal is None
 
 
 def test_held_pass_cannot_be_used(partition: Partition):
@@ -112,7 +114,7 @@ def test_held_pass_cannot_be_used(partition: Partition):
         PASS_SALE,
         payment=None,
         holds=None,
-        categories=(category("card", card=PassTerms(visits=3, months=1, ticket="std")),),
+        categories=(make_ticket_type("card", card=PassTerms(visits=3, months=1, ticket="std")),),
     )
     # An order that is part of a multi-date booking is only reserved ("held") at first.
     held = registration_after(partition.register(partition.create(spec), "card", booking="bok_1"))
@@ -127,45 +129,45 @@ def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partit
     assert use_visits(partition, record_payment(partition, card), "v2").decision.refusal is None
 
 
-def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, card):
-    correction = commands.CorrectPass(card.id, more=2, until_ms=1_900_000_000_000)
-    assert submit_as_buyer(partition, card, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    partition.submit(correction, card.event)
-    assert visits_left(PASS_SALE, reload_pass(partition, card)) == 12
-    assert valid_until_ms(PASS_SALE, reload_pass(partition, card)) == 1_900_000_000_000
-    partition.submit(commands.CorrectPass(card.id, -10), card.event)
-    assert use_visits(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
+def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, paid_pass):
+    correction = commands.CorrectPass(paid_pass.id, more=2, until_ms=1_900_000_000_000)
+    assert submit_as_buyer(partition, paid_pass, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    partition.submit(correction, paid_pass.event)
+    assert visits_left(PASS_SALE, reload_pass(partition, paid_pass)) == 12
+    assert valid_until_ms(PASS_SALE, reload_pass(partition, paid_pass)) == 1_900_000_000_000
+    partition.submit(commands.CorrectPass(paid_pass.id, -10), paid_pass.event)
+    assert use_visits(partition, paid_pass, "v1").decision.refusal is Refusal.CARD_USED_UP
 
 
-def test_withdrawal_refunds_unused_visits(partition: Partition, card):
+def test_withdrawal_refunds_unused_visits(partition: Partition, paid_pass):
     """Three of ten visits cost 27 of 90 euros. A visit that is returned later is refunded too."""
-    use_visits(partition, card, "v1", "v2", "v3")
-    judgement = submit_as_buyer(partition, card, commands.Withdraw(card.id))
+    use_visits(partition, paid_pass, "v1", "v2", "v3")
+    judgement = submit_as_buyer(partition, paid_pass, commands.Withdraw(paid_pass.id))
     after = registration_after(judgement)
     assert (after.status, after.total_minor()) == (RegistrationStatus.CANCELLED, 2_700)
     assert after.payment_state() is PaymentState.REFUND_OWED
     assert judgement.facts[0].reason == WITHDRAWN
     assert [addressee.kind for addressee in addressees(judgement.facts[0])] == [NoticeKind.WITHDRAWN]
-    assert use_visits(partition, card, "v4").decision.refusal is Refusal.NOT_ACTIVE
-    assert registration_after(return_visit(partition, card, "v3")).total_minor() == 1_800
-    assert submit_as_buyer(partition, card, commands.Withdraw(card.id)).decision.refusal is None
+    assert use_visits(partition, paid_pass, "v4").decision.refusal is Refusal.NOT_ACTIVE
+    assert registration_after(return_visit(partition, paid_pass, "v3")).total_minor() == 1_800
+    assert submit_as_buyer(partition, paid_pass, commands.Withdraw(paid_pass.id)).decision.refusal is None
 
 
-def test_withdrawal_does_not_charge_for_future_visits(partition: Partition, card):
-    use_visits(partition, card, "v1")
-    use_visits(partition, card, "v2", starts_ms=partition.now_ms + 1)
-    after = registration_after(submit_as_buyer(partition, card, commands.Withdraw(card.id)))
+def test_withdrawal_does_not_charge_for_future_visits(partition: Partition, paid_pass):
+    use_visits(partition, paid_pass, "v1")
+    use_visits(partition, paid_pass, "v2", starts_ms=partition.now_ms + 1)
+    after = registration_after(submit_as_buyer(partition, paid_pass, commands.Withdraw(paid_pass.id)))
     assert (after.total_minor(), [visit.id for visit in after.card.uses]) == (900, ["v1"])
 
 
-def test_people_can_withdraw_for_fourteen_days(partition: Partition, card):
+def test_people_can_withdraw_for_fourteen_days(partition: Partition, paid_pass):
     """The last day counts in full. A period that ends at a weekend extends to the next working day."""
-    ends_ms = withdrawal_ends_ms(PASS_SALE, card)  # bought on Friday, 15 January 2027
+    ends_ms = withdrawal_ends_ms(PASS_SALE, paid_pass)  # bought on Friday, 15 January 2027
     assert datetime.fromtimestamp(ends_ms / 1000, UTC).isoformat() == "2027-01-29T23:00:00+00:00"
-    saturday = replace(card, decided_ms=card.decided_ms + limits.DAY_MS)
+    saturday = replace(paid_pass, decided_ms=paid_pass.decided_ms + limits.DAY_MS)
     assert withdrawal_ends_ms(PASS_SALE, saturday) == ends_ms + 3 * limits.DAY_MS
     partition.now_ms = ends_ms
-    refusal = submit_as_buyer(partition, card, commands.Withdraw(card.id)).decision.refusal
+    refusal = submit_as_buyer(partition, paid_pass, commands.Withdraw(paid_pass.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
 
 
@@ -232,17 +234,17 @@ def transfer_pass(partition, registration):
     return [fact.registration for fact in judgement.facts]
 
 
-def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, card):
+def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, paid_pass):
     """Validity and the withdrawal period count from the purchase, also after a second transfer."""
-    use_visits(partition, card, "v1", "v2")
-    partition.submit(commands.CorrectPass(card.id, -1), card.event)
+    use_visits(partition, paid_pass, "v1", "v2")
+    partition.submit(commands.CorrectPass(paid_pass.id, -1), paid_pass.event)
     partition.advance_time(100 * DAY_S)
-    previous, second = transfer_pass(partition, card)
+    previous, second = transfer_pass(partition, paid_pass)
     _, third = transfer_pass(partition, second)
     assert (previous.card.uses, visits_left(PASS_SALE, third)) == ((), 7)
-    assert valid_until_ms(PASS_SALE, third) == valid_until_ms(PASS_SALE, card)
-    assert pass_ids(third) == (third.id, second.id, card.id)
-    partition.submit(commands.CorrectPass(third.id, more=0), card.event)
+    assert valid_until_ms(PASS_SALE, third) == valid_until_ms(PASS_SALE, paid_pass)
+    assert pass_ids(third) == (third.id, second.id, paid_pass.id)
+    partition.submit(commands.CorrectPass(third.id, more=0), paid_pass.event)
     refusal = submit_as_buyer(partition, third, commands.Withdraw(third.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
     # The correction was reset to zero, and one of the two used visits is now returned.

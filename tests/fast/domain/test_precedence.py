@@ -20,14 +20,14 @@ from msgspec import UNSET
 
 from tests.support.domain.partition import (
     Partition,
-    category,
     dummy_payload,
     event_spec,
+    make_ticket_type,
     text,
     under_rules,
     with_capacity,
 )
-from tests.support.domain.random_commands import ENDS_S
+from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource
@@ -53,7 +53,7 @@ from veltrix.domain.orders.registration import Origin, PaymentMethod
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
 
 PRECEDENCE = list(R)
-CLOSED = Window(opens_ms=None, closes_ms=1)
+PAST_SALE_WINDOW = Window(opens_ms=None, closes_ms=1)
 
 
 class Reasons(frozenset[R]):
@@ -70,10 +70,10 @@ Case = Callable[[Reasons], Judgement]
 SPEC = event_spec(
     capacity=5,
     categories=(
-        category("std"),
-        category("late", window=CLOSED),
-        category("other", "main", "side"),
-        category("dinner", "side", addon_to=("std",)),
+        make_ticket_type("std"),
+        make_ticket_type("late", window=PAST_SALE_WINDOW),
+        make_ticket_type("other", "main", "side"),
+        make_ticket_type("dinner", "side", addon_to=("std",)),
     ),
     pools=(*event_spec(5).pools, *(replace(pool, key="side") for pool in event_spec(5).pools)),
     form=Form(version=2, min_version=2),
@@ -85,7 +85,7 @@ def set_event_status(partition: Partition, event: str, reasons: Reasons) -> None
     if R.EVENT_CANCELLED in reasons:
         partition.submit(commands.CancelEvent(), event)
     if R.EVENT_ENDED in reasons:
-        partition.advance_time(ENDS_S)
+        partition.advance_time(UNTIL_EVENT_END_S)
         partition.submit(commands.EndEvent(), event)
 
 
@@ -123,7 +123,7 @@ def end_event(reasons: Reasons) -> Judgement:
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     set_event_status(partition, event, reasons)
     if R.NOT_ENDED_YET not in reasons:
-        partition.advance_time(ENDS_S)
+        partition.advance_time(UNTIL_EVENT_END_S)
     return partition.submit(commands.EndEvent(), event, **sender_for(reasons))
 
 
@@ -178,9 +178,13 @@ def register_unpaid(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     spec = replace(
         with_capacity(SPEC, main=1 if R.WAITLIST_FULL in reasons else 5),
-        categories=(category("std", price_minor=100),), seats_per_registration=1, waitlist=Waitlist(1),
-        holds=None, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit(1, 1),
-    )  # fmt: skip
+        categories=(make_ticket_type("std", price_minor=100),),
+        seats_per_registration=1,
+        waitlist=Waitlist(1),
+        holds=None,
+        payment=PaymentTerms(at_door=True),
+        unpaid_limit=UnpaidLimit(1, 1),
+    )
     event = partition.create(spec)
     order = {"form_version": 2, "payment": PaymentMethod.AT_DOOR}
     partition.registered(event, origin=Origin("network", "mailbox"), **order)
@@ -201,7 +205,7 @@ def register(reasons: Reasons) -> Judgement:
     if R.WAITLIST_FULL in reasons:
         for _ in range(5):
             partition.register(event, "std", form_version=2)
-    ends_s = ENDS_S if R.EVENT_ENDED in reasons else 0
+    ends_s = UNTIL_EVENT_END_S if R.EVENT_ENDED in reasons else 0
     spec = _register_spec(reasons, partition.now_ms + ends_s * 1000)
     partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event)
     set_event_status(partition, event, reasons)
@@ -324,7 +328,7 @@ def verify_entry(reasons: Reasons) -> Judgement:
 
 def move_entry(reasons: Reasons) -> Judgement:
     """Change the ticket type of a draw entry."""
-    draw = PartitionDraw(categories=(category("std"), category("vip")))
+    draw = PartitionDraw(categories=(make_ticket_type("std"), make_ticket_type("vip")))
     entry = draw.enter()
     if R.ENTRY_LOCKED in reasons:
         draw.close()
@@ -425,7 +429,10 @@ def _change_offer(subject: TargetRegistration, reasons: Reasons) -> None:
     spec = subject.partition.event(subject.event).spec
     if R.CATEGORY_NOT_ON_SALE in reasons:
         spec = replace(
-            spec, categories=tuple(replace(ticket_type, window=CLOSED) for ticket_type in spec.categories)
+            spec,
+            categories=tuple(
+                replace(ticket_type, window=PAST_SALE_WINDOW) for ticket_type in spec.categories
+            ),
         )
     if R.PAYMENT_REFUSED in reasons:
         spec = replace(

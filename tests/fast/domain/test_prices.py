@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.conference import registration_after
-from tests.support.domain.partition import Partition, category, event_spec, under_rules
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type, under_rules
 from tests.support.rules_versions import CHOSEN_PRICES
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
@@ -19,21 +19,21 @@ from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, Even
 from veltrix.domain.outcomes import Refusal
 
 # The discount is in hundredths of a percent. `locks=False` means that a code does not itself restrict sales.
-HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, value=5_000), locks=False)
-STAFF = AccessCode("staff", categories=("crew",), locks=False)
+HALF_PRICE_CODE = AccessCode("half", discount=Discount(DiscountKind.PERCENT, value=5_000), locks=False)
+STAFF_CODE = AccessCode("staff", categories=("crew",), locks=False)
 
 
 def flexible_price_spec(**changes: object) -> EventSpec:
     """Return an event whose standard ticket costs 25 euros, or a chosen price of at least 10."""
     tickets = (
-        category("std", price_minor=2_500, minimum_minor=1_000),
-        category("fix", price_minor=3_000),
-        category("crew", needs_code=True),
+        make_ticket_type("std", price_minor=2_500, minimum_minor=1_000),
+        make_ticket_type("fix", price_minor=3_000),
+        make_ticket_type("crew", needs_code=True),
     )
     return event_spec(
         categories=tickets,
         payment=PaymentTerms(at_door=True),
-        access_codes=(HALF, STAFF),
+        access_codes=(HALF_PRICE_CODE, STAFF_CODE),
         codes_by_category=True,
         **changes,
     )

@@ -17,14 +17,14 @@ import pytest
 
 from tests.support.domain.partition import (
     Partition,
-    category,
     dummy_payload,
     event_spec,
     kinds,
+    make_ticket_type,
     under_rules,
     with_capacity,
 )
-from tests.support.domain.random_commands import ENDS_S
+from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
@@ -143,7 +143,7 @@ def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
 
 def test_a_draft_cannot_end(partition: Partition):
     event = partition.create(event_spec(), opened=False)
-    partition.advance_time(ENDS_S)
+    partition.advance_time(UNTIL_EVENT_END_S)
     assert partition.submit(commands.EndEvent(), event).decision.refusal is Refusal.NOT_OPEN
     partition.submit(commands.OpenEvent(), event)
     assert kinds(partition.submit(commands.EndEvent(), event)) == [FactKind.EVENT_ENDED]
@@ -236,7 +236,9 @@ def test_party_larger_than_the_capacity_is_refused_instead_of_waitlisted(partiti
 
 def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition):
     pools = (PoolSpec("main", capacity=5), PoolSpec("kitchen", capacity=1))
-    spec = event_spec(pools=pools, categories=(category("std"), category("veg", "main", "kitchen")))
+    spec = event_spec(
+        pools=pools, categories=(make_ticket_type("std"), make_ticket_type("veg", "main", "kitchen"))
+    )
     event = partition.create(spec)
     assert partition.register(event, "std", "veg", "veg").decision.refusal is Refusal.FULL
     assert [pool.taken for pool in partition.state_of(event).pools.values()] == [0, 0]
@@ -292,7 +294,7 @@ def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Part
 
 def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
     pools = (PoolSpec("main", capacity=1), PoolSpec("side", capacity=5))
-    spec = event_spec(pools=pools, categories=(category("std"), category("on_side", "side")))
+    spec = event_spec(pools=pools, categories=(make_ticket_type("std"), make_ticket_type("on_side", "side")))
     event = partition.create(replace(spec, waitlist=Waitlist(5)))
     partition.registered(event, "std")
     assert kinds(partition.register(event, "std")) == [FactKind.REGISTRATION_WAITLISTED]
@@ -300,7 +302,7 @@ def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
 
 
 def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
-    both = (category("std", price_minor=100), category("vip", price_minor=900))
+    both = (make_ticket_type("std", price_minor=100), make_ticket_type("vip", price_minor=900))
     event = partition.create(event_spec(categories=both))
     registration = partition.registered(event)
     raised = (replace(both[0], price_minor=500), replace(both[1], price_minor=1_000))

@@ -21,18 +21,18 @@ from tests.support.domain.conference import (
     DAY_S,
     TRANSFER,
     addons,
-    by_ticket,
     conference,
     registration_after,
+    submit_as_attendee,
     submit_as_buyer,
     with_workshop,
 )
 from tests.support.domain.partition import (
     Partition,
-    category,
     dummy_payload,
     event_spec,
     kinds,
+    make_ticket_type,
     under_rules,
     with_capacity,
 )
@@ -93,8 +93,8 @@ def test_a_full_workshop_does_not_close_the_conference(partition: Partition):
 
 def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
     """The type `both` needs the conference and the workshop pool. A conference-only ticket overtakes it."""
-    both = category("both", "main", "rust")
-    event = partition.create(conference(categories=(category("std"), both)))
+    both = make_ticket_type("both", "main", "rust")
+    event = partition.create(conference(categories=(make_ticket_type("std"), both)))
     for ticket_type in ("both", "both", "std"):
         partition.register(event, ticket_type)
     assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
@@ -102,8 +102,8 @@ def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
 
 def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
     """If the conference fills up meanwhile, the party waits for that too, at its original place."""
-    both = category("both", "main", "rust")
-    event = partition.create(conference(3, categories=(category("std"), both)))
+    both = make_ticket_type("both", "main", "rust")
+    event = partition.create(conference(3, categories=(make_ticket_type("std"), both)))
     first = partition.registered(event, "both")
     waiting = partition.registered(event, "both")
     other = partition.registered(event, "std")
@@ -145,7 +145,7 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
 
 def test_full_workshop_blocks_the_conference_only_under_old_rules():
     """Logs decided before rules version 4 must replay unchanged."""
-    spec = conference(categories=(category("std"), category("both", "main", "rust")))
+    spec = conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
     before, after = under_rules(3), under_rules(VERSION_4)
     for partition in (before, after):
         event = partition.create(spec)
@@ -158,7 +158,9 @@ def test_full_workshop_blocks_the_conference_only_under_old_rules():
 
 def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
     partition = under_rules(3)
-    event = partition.create(conference(categories=(category("std"), category("both", "main", "rust"))))
+    event = partition.create(
+        conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
+    )
     for ticket_type in ("both", "both", "std"):
         partition.register(event, ticket_type)
     partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
@@ -217,7 +219,7 @@ def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_toge
 
 def test_an_addon_needs_room_in_all_its_pools(partition: Partition):
     """A workshop with lunch waits while either is full."""
-    lunch = category("lunch", "rust", "dinner", addon_to=())
+    lunch = make_ticket_type("lunch", "rust", "dinner", addon_to=())
     event = partition.create(conference(categories=(*conference().categories, lunch)))
     with_workshop(partition, event, "dinner")
     waiting = with_workshop(partition, event, "lunch")
@@ -311,13 +313,16 @@ def test_one_ticket_code_covers_the_addons(partition: Partition):
 
 # -- codes ---------------------------------------------------------------------------------------
 
-SPEAKERS = AccessCode("speakers", uses=2, categories=("speaker", "speakers-dinner"))
+SPEAKER_CODE = AccessCode("speakers", uses=2, categories=("speaker", "speakers-dinner"))
 
 
 def spec_with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
     """Return a conference with a ticket type and an add-on that are only for speakers."""
-    speaker_types = (category("speaker"), category("speakers-dinner", "dinner", addon_to=("speaker",)))
-    spec = conference(places=5, codes_by_category=True, access_codes=codes or (SPEAKERS,), **changes)
+    speaker_types = (
+        make_ticket_type("speaker"),
+        make_ticket_type("speakers-dinner", "dinner", addon_to=("speaker",)),
+    )
+    spec = conference(places=5, codes_by_category=True, access_codes=codes or (SPEAKER_CODE,), **changes)
     return replace(spec, categories=(*spec.categories, *speaker_types))
 
 
@@ -336,7 +341,7 @@ def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     # The discount is in hundredths of a percent. With `locks=False`, tickets can also be bought without the
     # code.
     sale = AccessCode("sale", discount=Discount(DiscountKind.PERCENT, value=1_000), locks=False)
-    event = partition.create(spec_with_speakers(SPEAKERS, sale))
+    event = partition.create(spec_with_speakers(SPEAKER_CODE, sale))
     refused = partition.register(event, "speaker", access_code="sale").decision.refusal
     assert refused is Refusal.ACCESS_CODE_INVALID
     registration = partition.registration(partition.registered(event, "std", access_code="sale"))
@@ -421,7 +426,7 @@ def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partitio
 def test_expired_code_is_refused(partition: Partition):
     closes_ms = partition.now_ms + 1_000
     event = partition.create(
-        spec_with_speakers(replace(SPEAKERS, valid=Window(opens_ms=None, closes_ms=closes_ms)))
+        spec_with_speakers(replace(SPEAKER_CODE, valid=Window(opens_ms=None, closes_ms=closes_ms)))
     )
     assert partition.register(event, "speaker", access_code="speakers").decision.refusal is None
     partition.advance_time(1)
@@ -430,7 +435,7 @@ def test_expired_code_is_refused(partition: Partition):
 
 
 def test_each_code_of_a_batch_is_valid_for_one_ticket(partition: Partition):
-    batch = CodeBatch("press", count=5_000, effect=replace(SPEAKERS, hash="", uses=None))
+    batch = CodeBatch("press", count=5_000, effect=replace(SPEAKER_CODE, hash="", uses=None))
     event = partition.create(replace(spec_with_speakers(), access_codes=(), code_batches=(batch,)))
     first = partition.registered(event, "speaker", access_code="press/4711")
     again = partition.register(event, "speaker", access_code="press/4711")
@@ -460,7 +465,7 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
     party = register_two_friends(partition, event)
     annas, bens, *_ = party.seats
     corrected = commands.ChangeAnswers(party.id, "ben", dummy_payload("cmd_" + "1" * 32), form_version=1)
-    assert by_ticket(partition, party, bens, corrected).decision.refusal is None
+    assert submit_as_attendee(partition, party, bens, corrected).decision.refusal is None
     after = partition.registration(party.id)
     assert (after.box, after.seats[1].box) == (party.box, corrected.box)
     for body, refusal in (
@@ -471,8 +476,11 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
         (commands.ChooseAddOn(party.id, bens.number, "dinner"), Refusal.ORGANIZER_MUST_CHANGE),
         (commands.Move(party.id, bens.number, "student"), Refusal.ORGANIZER_MUST_CHANGE),
     ):
-        assert by_ticket(partition, party, bens, body).decision.refusal is refusal
-    assert by_ticket(partition, party, bens, commands.Cancel(party.id, bens.number)).decision.refusal is None
+        assert submit_as_attendee(partition, party, bens, body).decision.refusal is refusal
+    assert (
+        submit_as_attendee(partition, party, bens, commands.Cancel(party.id, bens.number)).decision.refusal
+        is None
+    )
     assert [ticket.active for ticket in partition.registration(party.id).seats] == [True, False, True, False]
 
 
@@ -597,7 +605,9 @@ def test_only_orders_paid_by_bank_transfer_are_held(partition: Partition, bank_t
     assert held.status is RegistrationStatus.HELD
     assert held.hold_deadline_ms == partition.now_ms + 14 * DAY_S * 1000
     free = partition.create(
-        conference(slug="free", categories=(category("std"),), payment=PaymentTerms(transfer=TRANSFER))
+        conference(
+            slug="free", categories=(make_ticket_type("std"),), payment=PaymentTerms(transfer=TRANSFER)
+        )
     )
     assert registration_after(partition.register(free, "std")).status is RegistrationStatus.CONFIRMED
 
@@ -650,7 +660,7 @@ def buy_ticket(partition: Partition, event: str) -> Registration:
 def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
     """Bank transfer is the only method here. Free tickets and organizer registrations still work."""
     partition = under_rules()
-    free = replace(category("free"), price_minor=0)
+    free = replace(make_ticket_type("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
     event = partition.create(replace(spec, categories=(*spec.categories, free)))
     partition.advance_time((spec.starts_ms() - partition.now_ms) / 1000 - 4 * 86_400)

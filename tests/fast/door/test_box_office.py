@@ -23,8 +23,8 @@ from veltrix.domain.commands import RecordPayment
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.rules.bridge.versions import required_rules
 
-SCANS = count()
-GROUP_OF_FOUR = {"min_tickets": 4, "percent": 25, "all_tickets": True}
+SCAN_NUMBERS = count()
+GROUP_DISCOUNT = {"min_tickets": 4, "percent": 25, "all_tickets": True}
 
 
 class Till:
@@ -35,7 +35,7 @@ class Till:
 
     async def post(self, path, **body):
         """Post twice to check idempotency, and return the response body or its error code."""
-        body["scan_id"] = f"scan-{next(SCANS)}"
+        body["scan_id"] = f"scan-{next(SCAN_NUMBERS)}"
         first, second = [await self.client.post(f"{self.path}/{path}", json=body) for _ in range(2)]
         assert first.is_error == second.is_error
         if first.is_error:
@@ -161,7 +161,7 @@ async def test_each_ticket_is_refunded_once(cancelled, percent):
 
 
 @pytest.mark.parametrize("percent", [None, 30, 100])
-@pytest.mark.parametrize("discount", [{"min_tickets": 2, "percent": 50}, GROUP_OF_FOUR])
+@pytest.mark.parametrize("discount", [{"min_tickets": 2, "percent": 50}, GROUP_DISCOUNT])
 async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(discount, percent):
     steps = [{"hours": 1, "percent": percent}] if percent else []
     settings = {"quantity_discounts": [discount], "refund_steps": steps, "returning": True}
@@ -183,7 +183,7 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
 
 async def test_a_return_under_rules_12_refunds_the_whole_price():
     """Rules 12 refund the discounted price (2500 less 25%), although the group drops below four tickets."""
-    async with two_tills(12, quantity_discounts=[GROUP_OF_FOUR]) as (_, till, _):
+    async with two_tills(12, quantity_discounts=[GROUP_DISCOUNT]) as (_, till, _):
         code = (await till.sell(4))["codes"][0]
         for dry_run in True, False:
             assert (await till.post("door-refunds", ticket=code, dry_run=dry_run))["cash_minor"] == 1875

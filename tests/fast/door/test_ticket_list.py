@@ -10,7 +10,7 @@ import hmac
 from tests.support.platform import person, running_platform, until
 from veltrix.domain.credentials import ticket_url
 
-LISTS = [
+CHECK_IN_LISTS = [
     {"key": "day-1", "title": "Day 1"},
     {"key": "vip", "title": "Lounge", "categories": ["vip"], "times": 0},
 ]
@@ -21,7 +21,7 @@ async def post_scan(client, event, scan_id, **body):
     return await client.post(f"/v1/events/{event}/check-ins", json=payload)
 
 
-async def tickets_after(door, event, cursor=""):
+async def sync_tickets(door, event, cursor=""):
     """Return the tickets changed since the cursor, the next cursor, and the key of the code hashes.
 
     The tickets are keyed by number, or are None if the device must sync from scratch.
@@ -39,7 +39,7 @@ async def tickets_after(door, event, cursor=""):
 
 async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
     async with running_platform() as platform:
-        event = await platform.open_event(check_in_lists=LISTS)
+        event = await platform.open_event(check_in_lists=CHECK_IN_LISTS)
         other_event = await platform.open_event(title="Other party")
         (seat,) = (await platform.register(event)).json()["registration"]["seats"]
         code = seat["ticket"]
@@ -68,7 +68,7 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
         event = await platform.open_event(payment={"at_door": True})
         (seat,) = (await platform.register(event)).json()["registration"]["seats"]
         door = platform.client(await platform.new_key("door"))
-        tickets, cursor, key = await tickets_after(door, event)
+        tickets, cursor, key = await sync_tickets(door, event)
         ticket = tickets[seat["number"]]
         assert (ticket["name"], ticket["status"], ticket["due_minor"]) == ("Ada", "valid", 2500)
         expected = hmac.digest(bytes.fromhex(key), seat["ticket"].encode(), "sha256").hex()[:24]
@@ -80,10 +80,10 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
         cached_list = platform.service.features.door_lists._by_event[event]
         # Wait until the in-memory list has caught up with the ledger.
         await until(lambda: cached_list.last == platform.ledger._tables.partitions[0].head.next_seq - 1)
-        changed, cursor, _ = await tickets_after(door, event, cursor)
+        changed, cursor, _ = await sync_tickets(door, event, cursor)
         assert changed[number]["checked_in_at"]
         assert sorted(row["status"] for row in changed.values()) == ["cancelled", "valid"]
-        assert (await tickets_after(door, event, cursor))[0] == {}
+        assert (await sync_tickets(door, event, cursor))[0] == {}
 
 
 async def test_sync_falls_back_to_the_ledger_and_restarts_after_an_erasure():
@@ -94,14 +94,14 @@ async def test_sync_falls_back_to_the_ledger_and_restarts_after_an_erasure():
     async with running_platform() as platform:
         event = await platform.open_event()
         door = platform.client(await platform.new_key("door"))
-        _, cursor, _ = await tickets_after(door, event)
+        _, cursor, _ = await sync_tickets(door, event)
         await platform.register(event)
         platform.service.features.door_lists.reset_partition(0)
-        changed, next_cursor, _ = await tickets_after(door, event, cursor)
+        changed, next_cursor, _ = await sync_tickets(door, event, cursor)
         assert [ticket["name"] for ticket in changed.values()] == ["Ada"]
         erased = await platform.organizer.post(
             f"/v1/events/{event}/erasures", json={"email": "ada@example.org"}
         )
         assert erased.status_code == 200, erased.text
         platform.service.features.door_lists.reset_partition(0)
-        assert (await tickets_after(door, event, next_cursor))[0] is None
+        assert (await sync_tickets(door, event, next_cursor))[0] is None

@@ -195,7 +195,7 @@ def test_integer_field_list_is_complete():
 
 
 ENCRYPTED_PAYLOAD = {"key_id": "key_1", "command": "cmd_1", "form_version": 1, "sealed": ""}
-CHECKED_WHEN_READ = ("status", "id", "kind", "actor", "source", "sealed")
+LENGTH_CHECK_EXEMPT_FIELDS = ("status", "id", "kind", "actor", "source", "sealed")
 """Fields exempt from the length check: they have a fixed format, or only the record size limits them."""
 
 
@@ -211,7 +211,7 @@ def test_every_text_of_a_command_is_bounded(kind: str):
         (value["body"].get("box", {}), "body.box."),
     ):
         for name, text in list(container.items()):
-            if isinstance(text, str) and name not in CHECKED_WHEN_READ:
+            if isinstance(text, str) and name not in LENGTH_CHECK_EXEMPT_FIELDS:
                 container[name] = "x" * max_chars
                 assert describe_invalid_value(decode_command(json.dumps(value).encode())) == ""
                 container[name] = "x" * (max_chars + 1)
@@ -298,7 +298,7 @@ def test_record_above_the_size_limit_is_refused_before_parsing():
     assert refusal_of(b"\xff" * (limits.RECORD_MAX_BYTES + 1)) is Refusal.OVERSIZED
 
 
-FACT_DAMAGE: list[tuple[str, Any]] = [
+INVALID_FACT_FIELDS: list[tuple[str, Any]] = [
     ("specversion", "2.0"),
     ("specversion", 1.0),
     ("type", "veltrix.registration.confirmed.v2"),
@@ -327,7 +327,7 @@ FACT_DAMAGE: list[tuple[str, Any]] = [
 ]
 
 
-@pytest.mark.parametrize(("field", "replacement"), FACT_DAMAGE, ids=str)
+@pytest.mark.parametrize(("field", "replacement"), INVALID_FACT_FIELDS, ids=str)
 def test_fact_with_an_unknown_inconsistent_or_non_canonical_envelope_is_rejected(
     field: str, replacement: Any
 ):

@@ -49,19 +49,19 @@ PRIMITIVE_STRATEGIES: dict[Any, st.SearchStrategy[Any]] = {
 
 
 @cache
-def values_of(hint: Any) -> st.SearchStrategy[Any]:
+def strategy_for(hint: Any) -> st.SearchStrategy[Any]:
     """Return a strategy for any value of the annotated type, whether valid in the domain or not."""
     if hint in PRIMITIVE_STRATEGIES:
         return PRIMITIVE_STRATEGIES[hint]
     origin, arguments = get_origin(hint), get_args(hint)
     if origin in (Union, UnionType):
-        return st.one_of(*map(values_of, arguments))
+        return st.one_of(*map(strategy_for, arguments))
     if origin is tuple and arguments[-1] is not Ellipsis:
-        return st.tuples(*map(values_of, arguments))
+        return st.tuples(*map(strategy_for, arguments))
     if origin is tuple:
-        return st.lists(values_of(arguments[0]), max_size=2).map(tuple)
+        return st.lists(strategy_for(arguments[0]), max_size=2).map(tuple)
     if origin is Mapping:
-        return st.dictionaries(texts, values_of(arguments[1]), max_size=2)
+        return st.dictionaries(texts, strategy_for(arguments[1]), max_size=2)
     if isinstance(hint, type) and issubclass(hint, Enum):
         return st.sampled_from(hint)
     assert is_dataclass(hint) or issubclass(hint, Struct), f"no values of {hint} are known"
@@ -69,7 +69,7 @@ def values_of(hint: Any) -> st.SearchStrategy[Any]:
     # Deferred because the money types are recursive.
     fields = get_type_hints(hint)
     return st.deferred(
-        lambda: st.builds(hint, **{name: values_of(field_type) for name, field_type in fields.items()})
+        lambda: st.builds(hint, **{name: strategy_for(field_type) for name, field_type in fields.items()})
     )
 
 
@@ -80,7 +80,7 @@ command_ids = st.integers().map(lambda seed: command_id([str(seed)]))
 @given(kind=st.sampled_from(list(KINDS)), data=st.data())
 def test_any_command_round_trips(kind: str, data: st.DataObject):
     hints = get_type_hints(Envelope) | {"body": KINDS[kind]}
-    drawn = {name: data.draw(values_of(hint), name) for name, hint in hints.items() if name != "id"}
+    drawn = {name: data.draw(strategy_for(hint), name) for name, hint in hints.items() if name != "id"}
     envelope = Envelope(id=data.draw(command_ids), **drawn)
     raw = encode_command(envelope)
     assert decode_command(raw) == envelope
@@ -93,7 +93,7 @@ def test_any_fact_round_trips(kind: FactKind, data: st.DataObject):
     9999.
     """
     hints = {name: hint for name, hint in get_type_hints(Fact).items() if name != "kind"}
-    fact = Fact(kind, **{name: data.draw(values_of(hint), name) for name, hint in hints.items()})
+    fact = Fact(kind, **{name: data.draw(strategy_for(hint), name) for name, hint in hints.items()})
     position = data.draw(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62), st.integers(0, 2**62)))
     log_time_ms = data.draw(st.integers(0, 253_402_300_799_999))
     numbered = NumberedFact(*position, data.draw(command_ids), log_time_ms, data.draw(texts), fact)
@@ -102,7 +102,7 @@ def test_any_fact_round_trips(kind: FactKind, data: st.DataObject):
     assert encode_fact(decode_fact(raw)) == raw
 
 
-@given(values_of(EventSpec))
+@given(strategy_for(EventSpec))
 def test_any_event_specification_round_trips(spec: EventSpec):
     assert decode_spec(encode_spec(spec)) == spec
     assert decode_spec(encode_spec(spec).decode()) == spec

@@ -16,8 +16,8 @@ from tests.support.platform import person, running_platform
 from tests.support.series.changes import series_mails
 from tests.support.series.series import create_weekly_series, dates, wait_for_series
 
-LINK = "https://meet.example.org/secret-room"
-MOVE = {"venue": "Fire Station, Hill Road 9", "change_note": "A pipe\n<burst>."}
+JOIN_URL = "https://meet.example.org/secret-room"
+VENUE_CHANGE = {"venue": "Fire Station, Hill Road 9", "change_note": "A pipe\n<burst>."}
 
 
 async def patch_event(platform, event, **patch):
@@ -48,7 +48,7 @@ async def test_mail_and_pages_say_what_changed():
     ) as host:
         platform, event = host.platform, host.event
         link = (await platform.register(event, person("Ada"))).json()["link"]
-        await patch_event(platform, event, **MOVE)
+        await patch_event(platform, event, **VENUE_CHANGE)
         ((_, subject, text),) = await announcement_mails(host.mailbox)
         assert subject.startswith("New place: Fire Station – ")
         assert "Instead of Customs House" in text and "A pipe <burst>." in text and "cancel" not in text
@@ -76,14 +76,18 @@ async def test_applicants_and_unanswered_invitees_are_notified_without_the_link(
     Ada, the default invitee, has not answered, and Bob awaits approval. Grace has declined and Eve is invited
     after the change, so they get no mail.
     """
-    async with inviting_organizer(venue=LINK, needs_approval=True) as host:
+    async with inviting_organizer(venue=JOIN_URL, needs_approval=True) as host:
         await host.decline(await host.invite(GRACE))
         await host.invite("Bob <bob@example.org>")
         link = (await host.platform.register(host.event, person("Bob"))).json()["link"]
         await patch_event(host.platform, host.event, invited_only=True)
         await host.invite()
         await patch_event(
-            host.platform, host.event, venue="Quay", join_url=LINK, change_note=f"Ring twice, or {LINK}?x"
+            host.platform,
+            host.event,
+            venue="Quay",
+            join_url=JOIN_URL,
+            change_note=f"Ring twice, or {JOIN_URL}?x",
         )
         await host.invite("eve@example.org")
         mails = await announcement_mails(host.mailbox)
@@ -115,7 +119,10 @@ async def test_change_note_and_notify_flag_apply_to_later_occurrences():
         series = await create_weekly_series(platform)
         events = [date["event"] for date in await dates(platform, series)]
         await platform.register(events[-1], person("Ada"))
-        for patch in ({"venue": "School, Room 1", "notify": False}, MOVE | {"venue": "School, Room 2"}):
+        for patch in (
+            {"venue": "School, Room 1", "notify": False},
+            VENUE_CHANGE | {"venue": "School, Room 2"},
+        ):
             await platform.organizer.post(
                 f"/v1/series/{series}/changes", json={"event": events[-2], "patch": patch}
             )
@@ -130,7 +137,7 @@ async def test_earlier_rules_change_an_event_but_refuse_a_note():
     """Version 11 of the business rules cannot store the note."""
     async with online_shop(rules_version=11) as (platform, _, event):
         assert "changes" not in await patch_event(platform, event, venue="Quay")
-        refused = await platform.organizer.patch(f"/v1/events/{event}", json=MOVE)
+        refused = await platform.organizer.patch(f"/v1/events/{event}", json=VENUE_CHANGE)
         assert refused.json()["type"].endswith("upgrade_in_progress")
 
 

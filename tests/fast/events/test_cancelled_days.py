@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.domain.partition import category, event_spec, under_rules
+from tests.support.domain.partition import event_spec, make_ticket_type, under_rules
 from tests.support.payments.shop import eventually
 from tests.support.platform import notices_of, person, running_platform
 from tests.support.slots import EVENING
@@ -92,7 +92,7 @@ def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     """The day's refund job skips expired orders, so the payment itself must check the day."""
     partition = under_rules()
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
-    ticket = category("std", price_minor=3000, valid_days=("day-2",))
+    ticket = make_ticket_type("std", price_minor=3000, valid_days=("day-2",))
     terms = PaymentTerms(transfer=BankTransfer("Club", IBAN, days=1))
     event = partition.create(event_spec(categories=(ticket,), payment=terms).with_days(days))
     held = partition.registration(partition.registered(event))

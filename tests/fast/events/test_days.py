@@ -23,9 +23,13 @@ from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.texts import texts
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-RULE = {"starts_at": "2031-03-13T18:00", "ends_at": "2031-03-13T20:00", "rule": "FREQ=WEEKLY;COUNT=8"}
+WEEKLY_RECURRENCE = {
+    "starts_at": "2031-03-13T18:00",
+    "ends_at": "2031-03-13T20:00",
+    "rule": "FREQ=WEEKLY;COUNT=8",
+}
 COURSE = {
-    "days": RULE,
+    "days": WEEKLY_RECURRENCE,
     "starts_at": "2031-03-13T18:00",
     "ends_at": "2031-05-01T20:00",
     "pools": [{"key": "main", "capacity": 12}],
@@ -36,7 +40,7 @@ FAULT_CODES = (
     "follows_days", "day_cancelled_fixed", "many_days", "no_rule", "day_missing", "day_refund_decided",
     "no_local_time", "no_time_zone", "missing",
 )  # fmt: skip
-WITHOUT_TIMES = {name: value for name, value in EVENT.items() if name not in ("starts_at", "ends_at")}
+EVENT_WITHOUT_TIMES = {name: value for name, value in EVENT.items() if name not in ("starts_at", "ends_at")}
 
 
 def evening(date, starts="18:00", ends="20:00", **fields):
@@ -97,7 +101,7 @@ async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
     """The days cross a daylight saving change. A copy of the event has shifted days."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        body = WITHOUT_TIMES | {"days": RULE | {"without": ["2031-03-20"]}}
+        body = EVENT_WITHOUT_TIMES | {"days": WEEKLY_RECURRENCE | {"without": ["2031-03-20"]}}
         event = (await platform.organizer.post("/v1/events", json=body)).json()
         assert [day["key"] for day in event["days"]] == [f"day-{number}" for number in range(1, 8)]
         assert event["days"][1] == evening("03-27", key="day-2", cancelled=False)
@@ -130,17 +134,17 @@ async def test_invalid_days_report_the_field_and_the_fault():
         ({"days": [evening("03-30", "02:30")]}, "/days/0/starts_at", "skipped_time"),
         ({"days": [evening("13-13")]}, "/days/0/starts_at", "no_local_time"),
         ({"days": [evening("03-13", cancelled=True)]}, "/days/0/cancelled", "day_cancelled_fixed"),
-        ({"days": RULE, "ends_at": "2031-03-13T20:00"}, "/ends_at", "follows_days"),
-        ({"days": RULE, "time_zone": "Nowhere"}, "/time_zone", "no_time_zone"),
-        ({"days": RULE | {"rule": "FREQ=WEEKLY"}}, "/days/rule", "many_days"),
-        ({"days": RULE | {"rule": "FREQ=DAILY;COUNT=61"}}, "/days/rule", "many_days"),
-        ({"days": RULE | {"rule": "often"}}, "/days/rule", "no_rule"),
-        ({"days": RULE | {"starts_at": "soon"}}, "/days/starts_at", "no_local_time"),
-        ({"days": RULE | {"ends_at": "2031-03-21T20:00"}}, "/days/rule", "day_overlap"),
+        ({"days": WEEKLY_RECURRENCE, "ends_at": "2031-03-13T20:00"}, "/ends_at", "follows_days"),
+        ({"days": WEEKLY_RECURRENCE, "time_zone": "Nowhere"}, "/time_zone", "no_time_zone"),
+        ({"days": WEEKLY_RECURRENCE | {"rule": "FREQ=WEEKLY"}}, "/days/rule", "many_days"),
+        ({"days": WEEKLY_RECURRENCE | {"rule": "FREQ=DAILY;COUNT=61"}}, "/days/rule", "many_days"),
+        ({"days": WEEKLY_RECURRENCE | {"rule": "often"}}, "/days/rule", "no_rule"),
+        ({"days": WEEKLY_RECURRENCE | {"starts_at": "soon"}}, "/days/starts_at", "no_local_time"),
+        ({"days": WEEKLY_RECURRENCE | {"ends_at": "2031-03-21T20:00"}}, "/days/rule", "day_overlap"),
     ]
     async with running_platform() as platform:
         for changes, pointer, code in cases:
-            response = await platform.organizer.post("/v1/events", json=WITHOUT_TIMES | changes)
+            response = await platform.organizer.post("/v1/events", json=EVENT_WITHOUT_TIMES | changes)
             assert faults(response)[0] == (pointer, code), changes
 
 
@@ -157,7 +161,9 @@ async def test_day_can_be_removed_only_before_anyone_registers():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE)
         path = f"/v1/events/{event}"
-        shorter = await platform.organizer.patch(path, json={"days": RULE | {"rule": "FREQ=WEEKLY;COUNT=3"}})
+        shorter = await platform.organizer.patch(
+            path, json={"days": WEEKLY_RECURRENCE | {"rule": "FREQ=WEEKLY;COUNT=3"}}
+        )
         assert shorter.json()["ends_at"] == "2031-03-27T20:00"
         await platform.register(event)
         await change_day(platform, event, "day-2", "cancel", {})

@@ -31,7 +31,7 @@ from veltrix.registrations.selections import select_registration_ids
 NAMES = ("Ada", "Bo", "Cy", "Di", "Ed", "Fay", "Gus", "Hal")
 
 
-async def view_of(platform, entry):
+async def get_entry_registration(platform, entry):
     return (await platform.public.get(f"/v1/registrations/{entry['link']}")).json()["registration"]
 
 
@@ -44,7 +44,8 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
         progress = (await draw.finish()).draw
         assert platform.beacon.requested == {progress.round}
         views = sorted(
-            [await view_of(platform, entry) for entry in entries], key=lambda view: view["entry"]["place"]
+            [await get_entry_registration(platform, entry) for entry in entries],
+            key=lambda view: view["entry"]["place"],
         )
         ids = [view["entry"]["id"] for view in views]
         seed = protocol.seed(progress.secret, progress.list_hash, progress.signature)
@@ -171,21 +172,21 @@ async def test_an_unverified_entry_is_exported_and_erased():
         assert (await draw.verify(entry)).is_error
 
 
-async def attendee_search(platform, event, _ids):
+async def scan_by_search(platform, event, _ids):
     ports = platform.service.base.ports
     async for registration, _, _ in find_registrations(ports.queries, ports.vault, Filter(event), bool):
         yield [registration]
 
 
-def export(platform, event, _ids):
+def scan_by_export(platform, event, _ids):
     return platform.service.features.exports.pages(Filter(event))
 
 
-def selection(platform, event, ids):
+def scan_by_ids(platform, event, ids):
     return actions.read_registrations(platform.service.base.ports.queries, event, ids)
 
 
-@pytest.mark.parametrize("scan", [attendee_search, export, selection])
+@pytest.mark.parametrize("scan", [scan_by_search, scan_by_export, scan_by_ids])
 async def test_paginated_scan_during_a_draw_returns_each_registration_once(scan, monkeypatch):
     """The draw reorders rows across the scan's cursor. Erasures and data exports rely on such scans."""
     async with running_platform() as platform:

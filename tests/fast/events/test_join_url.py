@@ -14,11 +14,11 @@ from tests.support.notification.mails import parse_mail
 from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
 from tests.support.registrations.streams import StreamClient
 
-SECRET = "s3cr3tr00m"
-LINK = f"https://meet.example.org/{SECRET}?pwd=1&x=2"
+ROOM_SECRET = "s3cr3tr00m"
+JOIN_URL = f"https://meet.example.org/{ROOM_SECRET}?pwd=1&x=2"
 TRANSFER = {"account_holder": "Acme", "iban": "DE02120300000000202051", "remind_days": 0}
-ONLINE = {
-    "join_url": LINK,
+ONLINE_EVENT = {
+    "join_url": JOIN_URL,
     "pools": [{"key": "main", "capacity": 4}],
     "categories": [
         {"key": "std"},
@@ -52,7 +52,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
 
     Every GET route is requested without an API key, using the registration links of all the others.
     """
-    async with message_harness(**ONLINE, venue="Boathouse, Quay Street 4") as harness:
+    async with message_harness(**ONLINE_EVENT, venue="Boathouse, Quay Street 4") as harness:
         platform, event = harness.platform, harness.event
 
         async def act(link, action, body):
@@ -63,7 +63,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         holder, cancelled, former_holder = [
             await register_and_get_link(harness, name) for name in ("Ada", "Cy", "Pia")
         ]
-        assert all(LINK in mails[0].text for mails in (await new_mails(harness)).values())
+        assert all(JOIN_URL in mails[0].text for mails in (await new_mails(harness)).values())
         await act(cancelled, "cancel", {})
         await act(former_holder, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
         applicant = await register_and_get_link(harness, "Abe", category="asked")
@@ -81,13 +81,13 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         mails = await new_mails(harness)
         assert set(mails) == {"abe", "ada", "bo", "cy", "pia", "una", "walt"}
         for name, received in mails.items():
-            assert {SECRET in full_content(mail) for mail in received} == {name in ("ada", "bo")}, name
+            assert {ROOM_SECRET in full_content(mail) for mail in received} == {name in ("ada", "bo")}, name
 
         for stream in (seats_stream, StreamClient(platform, f"/v1/registrations/{unpaid}/stream")):
             await stream.until(lambda stream=stream: stream.events)
             stream.disconnect()
             await stream.task
-            assert SECRET not in stream.text
+            assert ROOM_SECRET not in stream.text
 
         slug = (await platform.public.get(f"/v1/events/{event}")).json()["slug"]
         values = {"event": event, "organizer": "acme", "slug": slug}
@@ -105,7 +105,9 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
                 for link in links
             }
             return {
-                paths[path] for path in paths if SECRET.encode() in (await platform.public.get(path)).content
+                paths[path]
+                for path in paths
+                if ROOM_SECRET.encode() in (await platform.public.get(path)).content
             }
 
         assert await routes_showing_link([applicant, cancelled, former_holder, unpaid, waiting]) == set()
@@ -115,11 +117,11 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
             "/r/{link}/tickets",
             "/r/{link}/calendar.ics",
         }
-        assert (await platform.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == LINK
+        assert (await platform.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == JOIN_URL
 
 
 async def test_a_new_link_is_mailed_only_to_holders():
-    async with message_harness(**ONLINE) as harness:
+    async with message_harness(**ONLINE_EVENT) as harness:
         await register_and_get_link(harness, "Ada")
         await register_and_get_link(harness, "Una", category="paid")
         await new_mails(harness)
@@ -135,12 +137,12 @@ async def test_a_new_link_is_mailed_only_to_holders():
 
 async def test_custom_template_includes_the_link_in_its_ticket_list():
     """Templates that were written before the event went online need no change."""
-    async with message_harness(**ONLINE) as harness:
+    async with message_harness(**ONLINE_EVENT) as harness:
         text = {"subject": "Welcome", "text": "{{ seats }}\n{{ link }}"}
         assert (await harness.platform.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
         await register_and_get_link(harness, "Ada")
         (mail,) = (await new_mails(harness))["ada"]
-        assert (mail.message["subject"], LINK in mail.text) == ("Welcome", True)
+        assert (mail.message["subject"], JOIN_URL in mail.text) == ("Welcome", True)
 
 
 @pytest.mark.parametrize(
@@ -149,7 +151,9 @@ async def test_custom_template_includes_the_link_in_its_ticket_list():
 )
 async def test_the_public_page_says_that_the_event_is_online(venue, place, mode):
     async with running_platform() as platform:
-        page = (await platform.public.get(f"/e/{await platform.open_event(**ONLINE, venue=venue)}")).text
+        page = (
+            await platform.public.get(f"/e/{await platform.open_event(**ONLINE_EVENT, venue=venue)}")
+        ).text
         for expected in (
             f">{place}<",
             f"{mode}EventAttendanceMode",
@@ -172,7 +176,7 @@ async def test_only_https_links_are_accepted(link):
 async def test_join_url_is_refused_under_rules_10():
     """Release 0.7.0, which has version 10 of the business rules, could not read such an event."""
     async with running_platform(rules_version=10) as platform:
-        refused = await platform.organizer.post("/v1/events", json=EVENT | {"join_url": LINK})
+        refused = await platform.organizer.post("/v1/events", json=EVENT | {"join_url": JOIN_URL})
         assert refused.json()["type"].endswith("upgrade_in_progress")
 
 
@@ -182,11 +186,11 @@ async def test_the_console_sets_changes_and_removes_the_link():
         member = await sign_in()
         await member.open("/console/events/new")
         fields = {"kind": "free", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
-        await member.send(fields | {"join_url": LINK})
+        await member.send(fields | {"join_url": JOIN_URL})
         event = member.page.url.path.rpartition("/")[2]
         await platform.organizer.post(f"/v1/events/{event}/open")
         await platform.register(event, person(category="ticket"))
-        assert SECRET in await member.open(f"/console/events/{event}/settings")
+        assert ROOM_SECRET in await member.open(f"/console/events/{event}/settings")
         for link in ("https://meet.example.org/new", None):
             await member.open(f"/console/events/{event}/settings/venue")
             await member.send({"venue": "", "join_url": link or ""})
@@ -197,7 +201,7 @@ async def test_the_console_sets_changes_and_removes_the_link():
 @pytest.mark.parametrize("venue", [None, "Online"])
 async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
     """A hybrid event allows it, but withholds the link until payment unless the organizer defers it."""
-    at_door = ONLINE | {"payment": {"at_door": True}}
+    at_door = ONLINE_EVENT | {"payment": {"at_door": True}}
     async with running_platform() as platform:
         refused = await platform.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/payment/at_door"]
@@ -209,7 +213,7 @@ async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
             headers={"idempotency-key": new_idempotency_key()},
         )
         pages = [await platform.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
-        assert [SECRET in page.text for page in pages] == [False, True]
+        assert [ROOM_SECRET in page.text for page in pages] == [False, True]
 
 
 async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
@@ -218,14 +222,14 @@ async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
         await member.open("/console/events/new")
         fields = {"kind": "other", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
         page = await member.send(
-            fields | {"join_url": LINK, "price": "20", "currency": "EUR", "at_door": "1"}
+            fields | {"join_url": JOIN_URL, "price": "20", "currency": "EUR", "at_door": "1"}
         )
         assert "An online event has no door" in page
 
 
 async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
     """The order stays confirmed, and its contact keeps the link."""
-    async with message_harness(**ONLINE) as harness:
+    async with message_harness(**ONLINE_EVENT) as harness:
         platform, order = harness.platform, person("Ada", seats=2)
         order["seats"] = [
             {"category": "std"},
@@ -237,7 +241,7 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
 
         async def shows_link(link):
             paths = f"/v1/registrations/{link}", f"/r/{link}?all=1"
-            return [SECRET in (await platform.public.get(path)).text for path in paths]
+            return [ROOM_SECRET in (await platform.public.get(path)).text for path in paths]
 
         assert await shows_link(guest) == [True, True]
         cancelled = await platform.public.post(
@@ -246,9 +250,9 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
             headers={"idempotency-key": new_idempotency_key()},
         )
         assert cancelled.status_code == 200
-        await platform.organizer.patch(f"/v1/events/{harness.event}", json={"join_url": f"{LINK}&new=1"})
+        await platform.organizer.patch(f"/v1/events/{harness.event}", json={"join_url": f"{JOIN_URL}&new=1"})
         mails = await new_mails(harness)
-        assert not any(SECRET in full_content(mail) for mail in mails.get("gus", []))
+        assert not any(ROOM_SECRET in full_content(mail) for mail in mails.get("gus", []))
         assert await shows_link(guest) == [False, False]
         assert await shows_link(created["link"]) == [True, True]
 
@@ -257,11 +261,11 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
 async def test_qr_codes_are_shown_only_for_an_event_with_a_venue(venue):
     """The link may be typed without its scheme."""
     async with message_harness(
-        **ONLINE | {"join_url": LINK.removeprefix("https://")}, venue=venue
+        **ONLINE_EVENT | {"join_url": JOIN_URL.removeprefix("https://")}, venue=venue
     ) as harness:
         page = (await harness.platform.public.get(f"/r/{await register_and_get_link(harness, 'Ada')}")).text
         (mail,) = (await new_mails(harness))["ada"]
-        assert LINK in mail.text and SECRET in page
+        assert JOIN_URL in mail.text and ROOM_SECRET in page
         assert ('class="qr"' in page) == ("cid:ticket" in mail.html) == bool(venue)
 
 
@@ -270,7 +274,7 @@ async def test_new_webinar_defaults_to_a_large_capacity_and_one_registration_per
         member = await sign_in()
         await member.open("/console/events/new")
         await member.send(
-            {"title": "Talk", "begins": "2031-10-16T18:00", "time_zone": "UTC", "join_url": LINK}
+            {"title": "Talk", "begins": "2031-10-16T18:00", "time_zone": "UTC", "join_url": JOIN_URL}
         )
         (event,) = (await platform.organizer.get("/v1/events")).json()["items"]
         assert event["pools"][0]["capacity"] == 10_000

@@ -10,8 +10,8 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.platform import running_platform
 from tests.support.rescheduling import (
-    FILM,
-    VISITS,
+    EVENT_WITH_SLOTS,
+    PRICED_EVENT,
     EventClient,
     event_with_mail,
     mail_text,
@@ -20,11 +20,11 @@ from tests.support.rescheduling import (
 )
 from tests.support.slots import DAY_TICKETS, EVENING, EXAM, item, visit
 
-TOMORROW = {"starts_at": "2031-10-05T19:00", "ends_at": "2031-10-05T22:00"}
+NEXT_DAY_TIMES = {"starts_at": "2031-10-05T19:00", "ends_at": "2031-10-05T22:00"}
 SECOND_VISIT = [{"category": "std", "slot": "visit/2"}]
 
 
-async def go_to(moment):
+async def move_clock_to_utc(moment):
     wall_clock.move_to(moment, "UTC")
     await settle()
 
@@ -44,17 +44,17 @@ async def mails_after(harness, change):
 
 async def test_event_repeated_after_rain_readmits_or_refunds_checked_in_guests():
     """The event is rescheduled on the morning after it ended. The first check-in stays in the history."""
-    async with event_with_mail(**FILM) as harness:
+    async with event_with_mail(**PRICED_EVENT) as harness:
         event_client = EventClient(harness.platform, harness.event)
         ada, bob = await event_client.buy("Ada"), await event_client.buy("Bob")
-        await go_to("2031-10-04T17:10")
+        await move_clock_to_utc("2031-10-04T17:10")
         assert (await event_client.scan(ada)).is_success and (await event_client.scan(bob)).is_success
-        await go_to("2031-10-05T08:00")
+        await move_clock_to_utc("2031-10-05T08:00")
         assert (await event_client.call("GET"))["status"] == "ended"
         impact = await event_client.call("GET", "/reschedule-impact?starts_at=2031-10-05T19:00")
         assert (impact["people"], impact["used_tickets"], impact["refund_minor"]) == (2, 2, 4000)
         mails = await mails_after(
-            harness, event_client.call("POST", "/reschedule", **TOMORROW, revalidate_tickets=True)
+            harness, event_client.call("POST", "/reschedule", **NEXT_DAY_TIMES, revalidate_tickets=True)
         )
         assert mails.keys() == {"ada", "bob"} and "cancel for a full refund" in mails["bob"]
         assert (await event_client.call("GET"))["status"] == "open"
@@ -90,12 +90,12 @@ async def test_tickets_are_valid_again_at_once_after_each_rescheduling():
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])
 async def test_used_tickets_stay_used_and_are_promised_no_refund(method, path):
     """Tickets are revalidated only on request, so the mail offers a refund only for unused ones."""
-    async with event_with_mail(**FILM) as harness:
+    async with event_with_mail(**PRICED_EVENT) as harness:
         event_client = EventClient(harness.platform, harness.event)
         ada, bob = await event_client.buy("Ada"), await event_client.buy("Bob", tickets=2)
         for order in ada, bob:
             await event_client.scan(order)
-        mails = await mails_after(harness, event_client.call(method, path, **TOMORROW))
+        mails = await mails_after(harness, event_client.call(method, path, **NEXT_DAY_TIMES))
         assert "refund" not in mails["ada"] and "unused tickets for a full refund" in mails["bob"]
         assert (await event_client.scan(ada)).status_code == 409
         assert (await event_client.cancel_as_attendee(bob, seat=bob["seats"][1]["number"])).is_success
@@ -124,7 +124,7 @@ async def test_helper_links_move_with_the_event_only_if_they_have_the_default_ex
             for link in (await event_client.call("GET", "/doors"))["links"]
         }
         assert expiries == {"new": "2032-10-05T02", "old": "2032-10-05T02", "fixed": "2031-10-05T02"}
-        await go_to("2032-10-04T17:00")
+        await move_clock_to_utc("2032-10-04T17:00")
         assert (await links.get("acme", ids["old"])).document.expires_ms > wall_clock.now_ms()
 
 
@@ -142,7 +142,7 @@ async def test_appointments_follow_a_later_start_with_one_mail():
 
 
 async def test_extending_the_event_moves_no_slot_and_sends_no_mail():
-    async with event_with_mail(**VISITS) as harness:
+    async with event_with_mail(**EVENT_WITH_SLOTS) as harness:
         event_client = EventClient(harness.platform, harness.event)
         await event_client.order(seats=SECOND_VISIT)
         before = await event_client.slot_starts()
@@ -155,7 +155,7 @@ async def test_extending_the_event_moves_no_slot_and_sends_no_mail():
 
 async def test_slots_move_if_a_patch_or_moved_day_would_leave_them_outside_the_event():
     async with running_platform() as platform:
-        event_client = await open_event_client(platform, VISITS)
+        event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
         await event_client.call("PATCH", starts_at="2031-10-04T20:00", ends_at="2031-10-04T23:00")
         assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T20:30"
         event_client = await open_event_client(
@@ -169,7 +169,7 @@ async def test_slots_move_if_a_patch_or_moved_day_would_leave_them_outside_the_e
 
 async def test_slots_can_be_added_before_and_after_without_moving_existing_ones():
     """The event grows to span the slots, and only moving them sends a mail."""
-    async with event_with_mail(**VISITS) as harness:
+    async with event_with_mail(**EVENT_WITH_SLOTS) as harness:
         event_client = EventClient(harness.platform, harness.event)
         await event_client.order(seats=SECOND_VISIT)
         for time, count in ("18:00", 9), ("18:00", 10), ("17:30", 11):
@@ -203,7 +203,7 @@ async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(
         await event_client.call("GET", "/doors")
         if not is_pinned:
             await platform.adopt_newest_rules()
-        await go_to("2031-10-05T17:30")
+        await move_clock_to_utc("2031-10-05T17:30")
         assert (await event_client.call("GET"))["status"] == ("ended" if is_pinned else "open")
         assert "is over" not in (await platform.public.get(f"/r/{order['link']}")).text
         assert (await platform.public.get(f"/r/{order['link']}/tickets.pdf")).status_code == 200
@@ -225,7 +225,7 @@ async def test_rescheduling_moves_the_end_of_sales_but_not_past_opening_or_closi
 
 async def test_moving_the_last_occurrence_extends_the_series_wide_helper_link():
     async with running_platform() as platform:
-        first = await open_event_client(platform, VISITS)
+        first = await open_event_client(platform, EVENT_WITH_SLOTS)
         body = {"event": first.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
         path = f"/v1/series/{(await platform.organizer.post('/v1/series', json=body)).json()['id']}/dates"
         await settle()
@@ -241,7 +241,7 @@ async def test_moving_the_last_occurrence_extends_the_series_wide_helper_link():
 async def test_preview_and_rescheduling_reject_the_same_requests():
     """Both name the field of a bad time, and both refuse two weeks after the end."""
     async with running_platform() as platform:
-        event_client = await open_event_client(platform, VISITS)
+        event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
 
         async def responses(times):
             preview = await platform.organizer.get(f"{event_client.path}/reschedule-impact", params=times)
@@ -250,9 +250,9 @@ async def test_preview_and_rescheduling_reject_the_same_requests():
         for start in "soon", "2020-01-01T19:00", "2031-03-30T02:30", "9999-12-31T23:00", "2031-10-05T19:00Z":
             for response in await responses({"starts_at": start}):
                 assert response.is_client_error and "/starts_at" in response.text
-        for response in await responses(TOMORROW | {"ends_at": "2031-10-05T18:00"}):
+        for response in await responses(NEXT_DAY_TIMES | {"ends_at": "2031-10-05T18:00"}):
             assert response.is_client_error and "/ends_at" in response.text
-        await go_to("2031-10-18T20:01")
+        await move_clock_to_utc("2031-10-18T20:01")
         late = await responses({"starts_at": "2031-11-01T19:00"})
         for response in (*late, await platform.organizer.post(f"{event_client.path}/cancel")):
             assert response.status_code == 409 and "ended" in response.json()["type"]
@@ -269,11 +269,11 @@ async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers
         await event_client.scan(order)
 
         async def interfere(*_):
-            await (go_to(moment) if moment else event_client.call("PATCH", title="Another film"))
+            await (move_clock_to_utc(moment) if moment else event_client.call("PATCH", title="Another film"))
 
         monkeypatch.setattr(doors, "keep_links", interfere)
         response = await platform.organizer.post(
-            f"{event_client.path}/reschedule", json=TOMORROW | {"revalidate_tickets": True}
+            f"{event_client.path}/reschedule", json=NEXT_DAY_TIMES | {"revalidate_tickets": True}
         )
         await settle()
         assert response.status_code == status

@@ -46,7 +46,7 @@ def format_with_offset(moment):
 
 
 @dataclass
-class Plan:
+class RescheduleScenario:
     """An event of eight hours a day, described relative to its start. The ticket is for the last day."""
 
     days: int
@@ -118,7 +118,7 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
     async with running_platform() as platform:
         event_pairs = {}
         for seed in range(100 * batch, 100 * batch + (60 if full else 6)):
-            plan, event_pairs[seed] = Plan.seeded(seed), []
+            plan, event_pairs[seed] = RescheduleScenario.seeded(seed), []
             for first, *later in plan.starts, plan.starts[-1:]:
                 body = plan.event(first) | {
                     "payment": {"transfer": TRANSFER | {"days": 60}},
@@ -162,7 +162,7 @@ def date_time_pattern(start):
 @pytest.mark.parametrize("seed", range(6))
 async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
     """The page, mail, PDF, calendar file, wallet passes, API and check-in page agree after two moves."""
-    plan = Plan.seeded(seed)
+    plan = RescheduleScenario.seeded(seed)
     wall_clock.move_to(NOW)
     async with event_with_mail(fast_settings(**wallets), **plan.event(plan.starts[0])) as harness:
         platform, event_client = harness.platform, EventClient(harness.platform, harness.event)

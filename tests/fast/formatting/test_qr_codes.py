@@ -38,9 +38,9 @@ from veltrix.formatting.qr_codes import (
     ticket_qr_code,
 )
 
-TICKET = Signer(b"s" * 32).ticket("evt_" + "1" * 32, 4_000_000_000, 9)
+TICKET_CODE = Signer(b"s" * 32).ticket("evt_" + "1" * 32, 4_000_000_000, 9)
 EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
-HOSTS = (
+BASE_URLS = (
     "https://tickets.example.org",
     "http://127.0.0.1:8080",
     "https://a.de",
@@ -51,7 +51,9 @@ HOSTS = (
 
 @settings(max_examples=25)
 @given(
-    host=st.sampled_from(HOSTS), seat=st.integers(0, 2**32 - 1), secret=st.binary(min_size=32, max_size=32)
+    host=st.sampled_from(BASE_URLS),
+    seat=st.integers(0, 2**32 - 1),
+    secret=st.binary(min_size=32, max_size=32),
 )
 def test_ticket_code_matches_segno_at_every_size(host, seat, secret):
     ticket = Signer(secret).ticket(EVENT, seat, 1)
@@ -96,7 +98,7 @@ def test_png_has_segnos_modules_and_a_quiet_zone(length):
 
 def test_ticket_png_is_under_700_bytes_in_base64():
     ticket = Signer(b"s" * 32).ticket(EVENT, 4_000_000_000, 9)
-    assert len(base64.b64encode(ticket_qr_code(HOSTS[0], EVENT, ticket).png())) < 700
+    assert len(base64.b64encode(ticket_qr_code(BASE_URLS[0], EVENT, ticket).png())) < 700
 
 
 def test_a_bank_transfer_is_encoded_as_utf_8():
@@ -109,7 +111,7 @@ def test_a_bank_transfer_is_encoded_as_utf_8():
 @pytest.mark.parametrize(
     "base_url",
     [
-        *HOSTS,
+        *BASE_URLS,
         "https://ab.de",  # one character more, which shifts the pairs of characters
         "https://bücher.example",
         "https://билеты.example",
@@ -118,7 +120,10 @@ def test_a_bank_transfer_is_encoded_as_utf_8():
 )
 def test_a_scanner_reads_a_ticket_in_both_formats(base_url):
     """An independent renderer and scanner get the ticket's link back, whatever the public URL is."""
-    code, link = ticket_qr_code(base_url, EVENT, TICKET), ticket_url(base_url, EVENT, TICKET).encode()
+    code, link = (
+        ticket_qr_code(base_url, EVENT, TICKET_CODE),
+        ticket_url(base_url, EVENT, TICKET_CODE).encode(),
+    )
     assert scan(code.png()) == link
     assert scan(render(code.svg())) == link
 
@@ -156,13 +161,13 @@ async def test_pages_render_ticket_codes_without_calling_segno(base_url):
 def test_many_events_need_bounded_time_and_memory():
     """New events and bank transfers must neither call segno nor grow a cache."""
     account = BankTransfer(account_holder="Müller", iban="DE89370400440532013000", days=10)
-    compute_shared_tables(HOSTS[0])
+    compute_shared_tables(BASE_URLS[0])
     qr_code(transfer_code(account, 4900, "4J7KH-39XJ8"))
     tracemalloc.start()
     try:
         with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
             for number in range(200):
-                ticket_qr_code(HOSTS[0], f"evt_ffff{number:028x}", TICKET)
+                ticket_qr_code(BASE_URLS[0], f"evt_ffff{number:028x}", TICKET_CODE)
                 qr_code(transfer_code(account, 4900 + number, f"4J7KH-{number:05}"))
         kept_bytes, _ = tracemalloc.get_traced_memory()
     finally:
@@ -173,7 +178,7 @@ def test_many_events_need_bounded_time_and_memory():
 
 def compute_shared_tables(base_url: str) -> None:
     """Draw a ticket of another event, which prepares the patterns of its size."""
-    ticket_qr_code(base_url, f"evt_{uuid.uuid4().hex}", TICKET)
+    ticket_qr_code(base_url, f"evt_{uuid.uuid4().hex}", TICKET_CODE)
 
 
 def render(svg: str, side_pixels: int = 400) -> bytes:

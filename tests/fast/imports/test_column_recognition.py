@@ -53,7 +53,7 @@ def parse_table(text):
     return [line.split(";") for line in text.split("|")]
 
 
-LISTS = [
+TABLES_OF_INA_AND_TOM = [
     "First name;Last name;Email|Ina;Berg;ina@example.org|Tom;Wolf;tom@example.org",
     "Name;Vorname;E-Mail|Berg;Ina;ina@example.org|Wolf;Tom;tom@example.org",
     "Email;Name;Your first name;Your last name;Email2|anonymous;;Ina;Berg;ina@example.org|"
@@ -87,7 +87,7 @@ OTHER_CELLS = [("ja", "nein"), ("Yes", ""), ("2", "1"), ("Ermäßigt", "Normal")
 def test_unrelated_columns_never_change_who_is_imported(seed):
     random = Random(seed)
     for _ in range(100):
-        rows = parse_table(random.choice(LISTS))
+        rows = parse_table(random.choice(TABLES_OF_INA_AND_TOM))
         for heading in random.sample(OTHER_HEADINGS, random.randint(1, 4)):
             index = random.randint(0, len(rows[0]))
             for row, cell in zip(rows, (heading, *random.choice(OTHER_CELLS)), strict=True):
@@ -95,14 +95,25 @@ def test_unrelated_columns_never_change_who_is_imported(seed):
         assert [person[:2] for person in imported_people(rows)] == [INA, TOM], rows
 
 
-CANCELLED = (
+CANCELLATION_HEADINGS = (
     "Cancelled on;Canceled at;Cancellation;Cancellation date;Date of cancellation;Abgemeldet am;Abmeldung;"
     "Abmeldedatum;Storniert am;Stornierung;Stornodatum;Abgesagt am;Annulé le;Annulée le;Date d’annulation"
 )
-PAID = "Paid at;Payment date;Date paid;Gezahlt am;Zahlungsdatum;Beitrag bezahlt am;Réglé le;Date de paiement"
-LOOKALIKES = "Stornofrist;Cancellation deadline;Cancel by;Zahlungsziel;Payment due;To be paid;Geburtsdatum"
-MARKS = ["1.12.2026", "2026-12-01", "01/12/2026", "1 Dec 2026", "x", "oui"]
-PAYMENTS = [*MARKS, "bar 12.11.", "cash", "chèque le 12/11", "Überweisung am 3.5.2026", "ja, 12.11."]
+PAYMENT_HEADINGS = (
+    "Paid at;Payment date;Date paid;Gezahlt am;Zahlungsdatum;Beitrag bezahlt am;Réglé le;Date de paiement"
+)
+LOOKALIKE_HEADINGS = (
+    "Stornofrist;Cancellation deadline;Cancel by;Zahlungsziel;Payment due;To be paid;Geburtsdatum"
+)
+AFFIRMATIVE_CELLS = ["1.12.2026", "2026-12-01", "01/12/2026", "1 Dec 2026", "x", "oui"]
+PAYMENT_CELLS = [
+    *AFFIRMATIVE_CELLS,
+    "bar 12.11.",
+    "cash",
+    "chèque le 12/11",
+    "Überweisung am 3.5.2026",
+    "ja, 12.11.",
+]
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -110,15 +121,21 @@ def test_cancellation_and_payment_columns_are_recognized_in_any_wording(seed):
     """The lists include a title row, lookalike deadline columns and two cancellation columns."""
     random = Random(seed)
     for _ in range(60):
-        first, second = random.sample(CANCELLED.split(";"), 2)
+        first, second = random.sample(CANCELLATION_HEADINGS.split(";"), 2)
         address = random.choice(["E-Mail", "Mail privat", "Work email", "Courriel perso", "Erreichbar"])
         columns = [
             ["Name", "Ina Berg", "Tom Wolf", "Eva Lind", "Kai Ott"],
             [address, *(f"{name}@example.org" for name in ("ina", "tom", "eva", "kai"))],
-            [first, random.choice(["", "nein", "-"]), "", random.choice(MARKS), ""],
-            [second, "", "", "", random.choice(MARKS)],
-            [random.choice(PAID.split(";")), random.choice(PAYMENTS), "", random.choice(PAYMENTS), ""],
-            [random.choice(LOOKALIKES.split(";")), *["1.11.2026"] * 4],
+            [first, random.choice(["", "nein", "-"]), "", random.choice(AFFIRMATIVE_CELLS), ""],
+            [second, "", "", "", random.choice(AFFIRMATIVE_CELLS)],
+            [
+                random.choice(PAYMENT_HEADINGS.split(";")),
+                random.choice(PAYMENT_CELLS),
+                "",
+                random.choice(PAYMENT_CELLS),
+                "",
+            ],
+            [random.choice(LOOKALIKE_HEADINGS.split(";")), *["1.11.2026"] * 4],
         ]
         random.shuffle(columns)
         rows = [["Chortag 2027", *[""] * 5]] * random.randint(0, 1) + list(
@@ -139,7 +156,8 @@ def test_cancellation_and_payment_columns_are_recognized_in_any_wording(seed):
 def test_the_column_of_tickets_is_recognized_by_its_values(column, tickets):
     """An unknown ticket name ("Vollzahler") is kept, so that the organizer can map it."""
     rows = [
-        row + extra_cells for row, extra_cells in zip(parse_table(LISTS[0]), parse_table(column), strict=True)
+        row + extra_cells
+        for row, extra_cells in zip(parse_table(TABLES_OF_INA_AND_TOM[0]), parse_table(column), strict=True)
     ]
     assert [json.loads(bytes(row.body))["seats"][0]["category"] for row in parsed_rows(rows)] == tickets
 
@@ -190,7 +208,7 @@ def test_unpaid_order_with_a_zero_amount_is_not_imported_as_free(chosen):
 def test_head_counts_and_rsvp_answers_determine_the_number_of_tickets(columns, tickets):
     rows = [
         row + extra_cells
-        for row, extra_cells in zip(parse_table(LISTS[0]), parse_table(columns), strict=True)
+        for row, extra_cells in zip(parse_table(TABLES_OF_INA_AND_TOM[0]), parse_table(columns), strict=True)
     ]
     expected = [(*person, count) for person, count in zip((INA, TOM), tickets, strict=True) if count]
     assert imported_people(rows) == expected

@@ -11,10 +11,14 @@ import zipfile
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.imports.files import ROOM, report_of, send
+from tests.support.imports.files import CAPACITY_100, report_of, send
 from tests.support.platform import running_platform
 
-SHOP = {"categories": [{"key": "std", "price": {"amount_minor": 2000}}], "payment": {"at_door": True}, **ROOM}
+PAID_EVENT = {
+    "categories": [{"key": "std", "price": {"amount_minor": 2000}}],
+    "payment": {"at_door": True},
+    **CAPACITY_100,
+}
 
 
 def build_csv(heading, *cells):
@@ -45,7 +49,7 @@ async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
     """`due` has one amount per imported order: 2000 cents per ticket, less any partial payment."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         rows, _ = await send(platform, event, content, query=f"?guess={guess}")
         assert await amounts_due(platform, event) == due
         assert rows and all(row.get("warnings") or row.get("errors") for row in rows)
@@ -55,7 +59,7 @@ async def test_the_organizer_maps_statuses():
     """The form maps "Maybe" to attending and "Tier A" to paid. "Tier B" and the empty status are skipped."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event, member = await platform.open_event(**SHOP), await sign_in()
+        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         content = build_csv("RSVP", "Accepted", "Maybe", "Tier A", "Tier B", "")
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}
@@ -76,6 +80,6 @@ async def test_zipped_form_export_warns_about_contradicting_answers():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         rows, _ = await send(
-            platform, await platform.open_event(**SHOP), packed.getvalue(), query="?guess=cells"
+            platform, await platform.open_event(**PAID_EVENT), packed.getvalue(), query="?guess=cells"
         )
         assert ["'No' in another row" in str(row) for row in rows] == [True, False, False]

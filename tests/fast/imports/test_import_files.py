@@ -16,7 +16,7 @@ from tests.support.imports.files import people, send
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods, xlsx
 from tests.support.platform import running_platform
 
-ROOM = {"pools": [{"key": "main", "capacity": 100}]}
+LARGE_EVENT = {"pools": [{"key": "main", "capacity": 100}]}
 QUESTIONS = [
     {"key": "zip", "label": {"default": "en", "values": {"en": "Post code", "de": "Postleitzahl"}}},
     {"key": "phone", "label": "Phone"},
@@ -62,7 +62,7 @@ FILES = {
 async def test_the_same_list_is_read_from_every_kind_of_file(name):
     content, media_type = FILES[name]
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM, form={"questions": QUESTIONS})
+        event = await platform.open_event(**LARGE_EVENT, form={"questions": QUESTIONS})
         rows, last_line = await send(platform, event, content, media_type)
         assert last_line.get("summary", last_line)["accepted"] == 2, (rows, last_line)
         assert await people(platform, event) == EXPECTED
@@ -70,7 +70,7 @@ async def test_the_same_list_is_read_from_every_kind_of_file(name):
 
 async def test_duplicates_are_detected_across_file_formats():
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM, form={"questions": QUESTIONS})
+        event = await platform.open_event(**LARGE_EVENT, form={"questions": QUESTIONS})
         await send(platform, event, *FILES["google sheets"])
         for content, media_type in FILES.values():
             rows, _ = await send(platform, event, content, media_type)
@@ -92,7 +92,7 @@ async def test_duplicates_are_detected_across_file_formats():
 )
 async def test_code_page_is_detected_from_the_names_and_reported(charset, names):
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**LARGE_EVENT)
         table = [
             ["Name", "Email", "Ticket"],
             *([name, f"p{n}@example.org", "std"] for n, name in enumerate(names)),
@@ -112,7 +112,7 @@ async def test_code_page_is_detected_from_the_names_and_reported(charset, names)
 )  # fmt: skip
 async def test_common_column_headings_are_recognized(heading):
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**LARGE_EVENT)
         _, last_line = await send(platform, event, f"{heading}\nAda Lovelace,ada@example.org,std\n".encode())
         assert last_line["summary"]["accepted"] == 1
 
@@ -129,7 +129,7 @@ async def test_common_column_headings_are_recognized(heading):
 async def test_first_and_last_name_columns_are_joined(heading, row):
     """Beside a first-name column, German `Name` and French `Nom` mean the last name."""
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**LARGE_EVENT)
         await send(platform, event, f"{heading},Email,Ticket\n{row},ada@example.org,std\n".encode())
         assert [name for name, _, _ in await people(platform, event)] == ["Ada Lovelace"]
 
@@ -138,7 +138,7 @@ async def test_cells_become_the_text_that_people_see():
     """Numbers have no .0, dates are ISO, and digits that were typed as text keep their zeros."""
     async with running_platform() as platform:
         form = {"questions": [{"key": key, "label": key} for key in ("a", "b", "c", "d", "e")]}
-        event = await platform.open_event(**ROOM, form=form)
+        event = await platform.open_event(**LARGE_EVENT, form=form)
         values = [12.0, "01067", datetime.date(2027, 5, 1), 1701234567, 2.5]
         table = [["Name", "Email", "Ticket", *"abcde"], ["Ada", "ada@example.org", "std", *values]]
         await send(platform, event, xlsx(table), XLSX)
@@ -149,7 +149,7 @@ async def test_cells_become_the_text_that_people_see():
 async def test_unknown_columns_are_ignored_unless_the_file_uses_api_column_names():
     """Among API column names, an unknown one is probably a typo. `unknown_columns` overrides both cases."""
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**LARGE_EVENT)
         row = "Ada,ada@example.org,std,x\n"
         _, last_line = await send(platform, event, f"Name,Email,Ticket,Remark\n{row}".encode())
         assert last_line["file"]["ignored_columns"] == ["Remark"]
@@ -167,7 +167,7 @@ async def test_unknown_columns_are_ignored_unless_the_file_uses_api_column_names
 
 async def test_faults_name_row_column_and_remedy():
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**LARGE_EVENT)
         table = [
             ["Guests"],
             ["Name", "E-Mail", "Ticket"],

@@ -8,37 +8,40 @@ from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.invitations.address_lists import read_people
 
 ADA, BOB = ("Ada Lovelace", "ada@example.org"), ("Bob King", "bob@example.org")
-BARE = [("", "ada@example.org"), ("", "bob@example.org")]
+WITHOUT_NAMES = [("", "ada@example.org"), ("", "bob@example.org")]
 
 
 @pytest.mark.parametrize(
     ("text", "people"),
     [
-        ("ada@example.org, bob@example.org", BARE),
-        ("ada@example.org\N{IDEOGRAPHIC COMMA}bob@example.org", BARE),
-        ("ada@example.org\N{ARABIC SEMICOLON} bob@example.org", BARE),
+        ("ada@example.org, bob@example.org", WITHOUT_NAMES),
+        ("ada@example.org\N{IDEOGRAPHIC COMMA}bob@example.org", WITHOUT_NAMES),
+        ("ada@example.org\N{ARABIC SEMICOLON} bob@example.org", WITHOUT_NAMES),
         ("Ada Lovelace <ada@example.org>\N{ARABIC COMMA} Bob King <bob@example.org>", [ADA, BOB]),
-        ("ada@example.org bob@example.org", BARE),
-        ("\nada@example.org;\r\n\r\nmailto:bob@example.org.\n", BARE),
+        ("ada@example.org bob@example.org", WITHOUT_NAMES),
+        ("\nada@example.org;\r\n\r\nmailto:bob@example.org.\n", WITHOUT_NAMES),
         ("To: Ada Lovelace <ada@example.org>, Bob King <bob@example.org>", [ADA, BOB]),
         ("Ada Lovelace <ada@example.org> Bob King<bob@example.org>", [ADA, BOB]),
         ('"Lovelace, Ada" <ada@example.org>; King, Bob <bob@example.org>', [ADA, BOB]),
         ("Lovelace, Ada <ada@example.org>", [ADA]),
         ("Ada Lovelace\nada@example.org\n\nBob King\nbob@example.org", [ADA, BOB]),
-        ("ada@example.org\nAda Lovelace\nbob@example.org", [BARE[0], ("", "Ada Lovelace"), BARE[1]]),
-        ("Guests:\nada@example.org\nBob King", [("", "Guests:"), BARE[0], ("", "Bob King")]),
-        ("'ada@example.org' <ada@example.org>", BARE[:1]),
+        (
+            "ada@example.org\nAda Lovelace\nbob@example.org",
+            [WITHOUT_NAMES[0], ("", "Ada Lovelace"), WITHOUT_NAMES[1]],
+        ),
+        ("Guests:\nada@example.org\nBob King", [("", "Guests:"), WITHOUT_NAMES[0], ("", "Bob King")]),
+        ("'ada@example.org' <ada@example.org>", WITHOUT_NAMES[:1]),
         ("1. Ada Lovelace - ada@example.org\n- bob@example.org (Bob King)", [ADA, BOB]),
         ("Ada\tLovelace\tada@example.org\t+44 20 1234\nbob@example.org\tBob King\tAcme", [ADA, BOB]),
-        ("E-Mail:\nada@example.org; bob@example.org", BARE),
-        ("Friends: ada@example.org and bob@example.org;", BARE),
+        ("E-Mail:\nada@example.org; bob@example.org", WITHOUT_NAMES),
+        ("Friends: ada@example.org and bob@example.org;", WITHOUT_NAMES),
         ("Lovelace, Ada (R&D, UK) <ada@example.org>; Bob King | Acme <bob@example.org>", [ADA, BOB]),
         (
             "Lovelace, Ada, Dr. <ada@example.org>, King, Bob <bob@example.org>",
             [("Dr. Ada Lovelace", ADA[1]), BOB],
         ),
         ("van der King, Bob [EXT] <bob@example.org>", [("Bob van der King", BOB[1])]),
-        ('"Ada Lovelace, PhD" <ada@example.org>; Bob King, Sales <bob@example.org>', [ADA, BARE[1]]),
+        ('"Ada Lovelace, PhD" <ada@example.org>; Bob King, Sales <bob@example.org>', [ADA, WITHOUT_NAMES[1]]),
         ("=?utf-8?q?Ada_Lovelace?= <ada@example.org>, Bob\n King <bob@example.org>", [ADA, BOB]),
         ("Ada Lovelace <ada@example.org<mailto:ada@example.org>>", [ADA]),
         ("Ada Lovelace (ada@example.org) <ada@example.org>; Bob King [mailto:bob@example.org]", [ADA, BOB]),
@@ -47,13 +50,13 @@ BARE = [("", "ada@example.org"), ("", "bob@example.org")]
         ("Name;Ort;E-Mail\nLovelace, Ada;Bonn;ada@example.org\nBob King <bob@example.org>", [ADA, BOB]),
         ('Name\tEmail\n"Ada\nLovelace"\tada@example.org\nEmail,Name\nbob@example.org,Bob King', [ADA, BOB]),
         ("ada@example.org Ada Lovelace bob@example.org Bob King", [ADA, BOB]),
-        ("Could you invite ada@example.org and bob@example.org to the party", BARE),
-        ("Guest list\nada@example.org", [("", "Guest list"), BARE[0]]),
+        ("Could you invite ada@example.org and bob@example.org to the party", WITHOUT_NAMES),
+        ("Guest list\nada@example.org", [("", "Guest list"), WITHOUT_NAMES[0]]),
         ("Ada Lovelace:ada@example.org\nBob\tKing\tbob@example.org\tBonn", [ADA, BOB]),
         ("Name,Email,Email 2\nAda Lovelace,,ada@example.org\nBob King,bob@example.org (work),", [ADA, BOB]),
-        ("Company,Email\nAcme Ltd,ada@example.org", BARE[:1]),
-        ("Lovelace\tAda\tada@example.org", BARE[:1]),
-        ("Ada Augusta\tLovelace\tada@example.org", BARE[:1]),
+        ("Company,Email\nAcme Ltd,ada@example.org", WITHOUT_NAMES[:1]),
+        ("Lovelace\tAda\tada@example.org", WITHOUT_NAMES[:1]),
+        ("Ada Augusta\tLovelace\tada@example.org", WITHOUT_NAMES[:1]),
         ("Ada Lovelace\tAcme\tlovelace@example.org", [(ADA[0], "lovelace@example.org")]),
         (
             "Ada Augusta\tLovelace\tada@example.org\nBob\tKing\tbob@example.org",
@@ -66,7 +69,7 @@ BARE = [("", "ada@example.org"), ("", "bob@example.org")]
         ("Ada Lovelace,ada@example.org,Bob King,bob@example.org", [ADA, BOB]),
         (
             "Ada Lovelace\nada@example.org, bob.example.org",
-            [("", "Ada Lovelace"), BARE[0], ("", "bob.example.org")],
+            [("", "Ada Lovelace"), WITHOUT_NAMES[0], ("", "bob.example.org")],
         ),
     ],
 )

@@ -17,7 +17,7 @@ from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
 from veltrix.records.invitations import InvitationStore
 
-NEWS = {"questions": [{"key": "news", "kind": "permission", "label": "News?"}]}
+NEWS_CONSENT_FORM = {"questions": [{"key": "news", "kind": "permission", "label": "News?"}]}
 
 
 def guest_addresses(count):
@@ -103,7 +103,7 @@ async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
 async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
     async with inviting_organizer(sending=False) as host:
         platform = host.platform
-        job = await host.begin(f"{ADA}, {GRACE}")
+        job = await host.start_inviting(f"{ADA}, {GRACE}")
 
         async def is_queued():
             return (await host.job(job))["status"] == "done"
@@ -119,7 +119,9 @@ async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
 async def test_people_of_earlier_events_are_invited_only_with_their_consent():
     async with inviting_organizer() as host:
         platform = host.platform
-        earlier = await platform.open_event(slug="earlier", form=NEWS, pools=[{"key": "main", "capacity": 9}])
+        earlier = await platform.open_event(
+            slug="earlier", form=NEWS_CONSENT_FORM, pools=[{"key": "main", "capacity": 9}]
+        )
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True), ("Zoe", True)):
             body = person(name, answers={"news": agrees})
             body["contact"]["locale"] = "fr"
@@ -163,7 +165,10 @@ async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatc
 async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
     async with inviting_organizer(fast_settings(invitations_per_day=2)) as host:
         assert (await host.preview(guest_addresses(3)))["left_today"] == 2
-        job, runner = await host.begin(guest_addresses(3)), host.platform.service.features.jobs.runner
+        job, runner = (
+            await host.start_inviting(guest_addresses(3)),
+            host.platform.service.features.jobs.runner,
+        )
 
         async def is_waiting():
             state = await host.job(job)
@@ -232,7 +237,7 @@ async def test_request_accepts_at_most_5000_addresses():
             f"{host.base}/invitations", json={"addresses": guest_addresses(5_001)}
         )
         assert too_many.json()["errors"][0]["fault"].startswith("has more than 5")
-        await host.begin(guest_addresses(5_000))
+        await host.start_inviting(guest_addresses(5_000))
         assert (await host.list_invitations(limit=1))["counts"]["none"] == 5_000
 
 
@@ -308,7 +313,7 @@ async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
 @in_simulated_time
 async def test_waiting_mails_are_not_sent_once_registration_is_over():
     async with inviting_organizer(fast_settings(invitations_per_day=1)) as host:
-        job = await host.begin(guest_addresses(2))
+        job = await host.start_inviting(guest_addresses(2))
         await asyncio.sleep(10)
         over = {"windows": [{"closes_at": "2020-01-01T00:00:00Z"}]}
         assert (await host.platform.organizer.patch(host.base, json=over)).is_success
@@ -331,7 +336,7 @@ async def test_reminder_job_sends_no_second_mail_for_a_still_unsent_invitation()
     async with inviting_organizer(fast_settings(invitations_per_day=2)) as host:
         await host.invite()
         await host.accept(await host.invite(GRACE), "Grace")
-        jobs = [await host.begin("bob@example.org")]
+        jobs = [await host.start_inviting("bob@example.org")]
         jobs.append((await host.platform.organizer.post(f"{host.base}/invitation-reminders")).json()["id"])
         await asyncio.sleep(10)
         await advance_hours(hours=50)
@@ -378,7 +383,7 @@ async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
         await host.decline(await host.invite(GRACE))
         await host.accept(await host.invite("Bob <bob@example.org>"), "Bob")
         await host.invite()
-        await host.begin("eve@example.org")
+        await host.start_inviting("eve@example.org")
         await host.platform.organizer.post(f"{host.base}/cancel")
         await asyncio.sleep(60)
         mails = [(mail.recipient, parse_mail(mail.content).message) for mail in host.mailbox.sent.values()]
@@ -410,7 +415,7 @@ async def test_sending_pauses_during_a_registration_rush_for_another_event():
         ]
         while gateway.held < len(orders):  # noqa: ASYNC110 - no event signals the number of requests
             await asyncio.sleep(0.01)
-        job = await host.begin(guest_addresses(5_000))
+        job = await host.start_inviting(guest_addresses(5_000))
         await asyncio.sleep(limits.CROWD_FIRST_S / 2)
         assert (await host.job(job))["status"] == "running"
         assert (await host.job(job))["done"] == 0

@@ -12,7 +12,7 @@ import pytest
 from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.outages import in_simulated_time
 
-FOOD = {"questions": [{"key": "food", "label": "Food?", "required": True}]}
+FOOD_FORM = {"questions": [{"key": "food", "label": "Food?", "required": True}]}
 
 
 def hidden_fields(page):
@@ -23,7 +23,7 @@ def heading(page):
     return " ".join(re.search(r"<h1[^>]*>(.*?)</h1>", page.text, re.DOTALL)[1].split())
 
 
-async def say_yes(host, link, **fields):
+async def submit_acceptance(host, link, **fields):
     page = await host.platform.public.get(f"/i/{link}")
     return await host.platform.public.post(f"/i/{link}/order", data=hidden_fields(page) | fields)
 
@@ -59,7 +59,7 @@ async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
         assert heading(page) == "Will you join us, Ada Lovelace?"
         assert "Do &lt;b&gt;come" in page.text
         assert page.text.count("<option") == 2
-        details = await say_yes(host, link, **{"n.std": "2"})
+        details = await submit_acceptance(host, link, **{"n.std": "2"})
         assert re.search(r'name="s1.attendee"[^>]* required', details.text), "the companion must be named"
         names = {"name": "Ada", "email": "ada@example.org", "s1.attendee": "Ben"}
         ordered = await public.post(f"/i/{link}/order", data=hidden_fields(details) | names)
@@ -74,7 +74,7 @@ async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
         assert "This cancels all 2 tickets." in (await public.get(f"/i/{link}?answer=no")).text
         await public.post(f"/i/{link}", data={"answer": "no"})
         assert heading(await public.get(f"/i/{link}")) == "Thanks for letting us know"
-        assert (await say_yes(host, link)).status_code == 303
+        assert (await submit_acceptance(host, link)).status_code == 303
         assert await host.answers() == {"ada": "yes"}
 
 
@@ -82,11 +82,11 @@ async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
 async def test_invitee_without_a_name_must_enter_one():
     async with inviting_organizer() as host:
         link = await host.invite(GRACE)
-        assert (await say_yes(host, link, name=" ")).status_code == 422
-        assert (await say_yes(host, link, name="Grace Hopper")).status_code == 303
+        assert (await submit_acceptance(host, link, name=" ")).status_code == 422
+        assert (await submit_acceptance(host, link, name="Grace Hopper")).status_code == 303
 
 
-@pytest.mark.parametrize(("changes", "extra_fields"), [(PAID, {}), ({"form": FOOD}, {"q.food": "Fish"})])
+@pytest.mark.parametrize(("changes", "extra_fields"), [(PAID, {}), ({"form": FOOD_FORM}, {"q.food": "Fish"})])
 @in_simulated_time
 async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_address(changes, extra_fields):
     async with inviting_organizer(invited_only=True, **changes) as host:
@@ -114,7 +114,7 @@ async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitli
         page = await public.get(f"/i/{link}")
         assert ("/order" in page.text, "No, I can’t come" in page.text) == (bool(waitlist), True)
         if waitlist:
-            await say_yes(host, link)
+            await submit_acceptance(host, link)
             assert heading(await public.get(f"/i/{link}")) == "You’re on the waitlist"
 
 
@@ -161,7 +161,7 @@ async def test_invited_people_need_no_approval():
         link, public = await host.invite(), host.platform.public
         assert "Send application" in (await public.get(f"/e/{host.event}")).text
         assert "Send application" not in (await public.get(f"/i/{link}/order")).text
-        await say_yes(host, link)
+        await submit_acceptance(host, link)
         assert heading(await public.get(f"/i/{link}")) == "You’re coming"
 
 

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from tests.support.invoices.business import ADDRESS, SELLER, TAXED, sheets_of_month
+from tests.support.invoices.business import ADDRESS, SELLER, TAXED_EVENT, sheets_of_month
 from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking
@@ -20,8 +20,8 @@ from veltrix.domain.rules.billing import open_invoice
 from veltrix.invoices.content import owed_minor
 from veltrix.ports.queries import Filter
 
-SEEDS = 5
-STEPS = 14
+SEED_COUNT = 5
+ACTIONS_PER_RUN = 14
 
 
 class RandomOrganizer:
@@ -101,14 +101,15 @@ class RandomOrganizer:
 
 
 @pytest.mark.parametrize("dates", [1, 3])
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", range(SEED_COUNT))
 async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypatch, seed, dates):
     """`INVOICE_QUIET_S` is the delay before an outdated invoice is corrected."""
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         events = [
-            await platform.open_event(**(TAXED | {"slug": f"party-{number}"})) for number in range(dates)
+            await platform.open_event(**(TAXED_EVENT | {"slug": f"party-{number}"}))
+            for number in range(dates)
         ]
         if dates == 1:
             await platform.register(events[0], person("Ada", 3) | {"invoice": ADDRESS})
@@ -123,7 +124,7 @@ async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypa
             )
         organizer = RandomOrganizer(platform, events, Random(seed))
         assert await organizer.difference_minor() == dates * 3 * 11900
-        for number in range(STEPS):
+        for number in range(ACTIONS_PER_RUN):
             await organizer.step(number)
         await organizer.settle()
 

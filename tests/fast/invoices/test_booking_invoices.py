@@ -21,7 +21,7 @@ from tests.support.series.series import create_weekly_series
 from tests.support.series.series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 
 PRICE_MINOR = 2500
 
@@ -308,10 +308,10 @@ async def test_invoice_issued_mid_course_shows_no_due_date_in_the_past():
         _, (first, *_) = await book_dates_payable_at_door(platform)
         registration = await platform.service.base.ports.queries.registration(first)
         ((invoice, texts),) = await platform.service.features.invoices.read(registration)
-        assert "at the entrance of the event on" in str(sheet_of(invoice, texts).data)
+        assert "at the entrance of the event on" in str(render_input_of(invoice, texts).data)
         late = replace(invoice, date="2040-01-01")
-        assert "at the entrance." in str(sheet_of(replace(late, ends="2040-01-08"), texts).data)
-        assert "entrance" not in str(sheet_of(late, texts).data), "all dates are over"
+        assert "at the entrance." in str(render_input_of(replace(late, ends="2040-01-08"), texts).data)
+        assert "entrance" not in str(render_input_of(late, texts).data), "all dates are over"
 
 
 async def test_refund_corrects_the_invoice_after_scheduled_checks_have_ended():

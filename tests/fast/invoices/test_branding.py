@@ -1,13 +1,13 @@
 """Tests of the country names printed on invoices, which must not change after issue.
 
-The seller is in Germany, and the buyer's `ADDRESS` is abroad. `sheet_of` builds the data for the PDF from an
-invoice and its stored `texts` (names, addresses and layout options).
+The seller is in Germany, and the buyer's `ADDRESS` is abroad. `render_input_of` builds the data for the PDF
+from an invoice and its stored `texts` (names, addresses and layout options).
 """
 
 import msgspec
 
 from tests.support.invoices.business import ADDRESS, invoicing_platform, register_buyer, request_invoice
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 
 
 async def test_seller_country_is_printed_only_for_foreign_buyers():
@@ -18,9 +18,9 @@ async def test_seller_country_is_printed_only_for_foreign_buyers():
             await request_invoice(platform, link, buyer)
             registration = await platform.service.base.ports.queries.registration(registration_id)
             [(invoice, texts)] = await platform.service.features.invoices.read(registration)
-            assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == shows_country
+            assert ("Germany" in render_input_of(invoice, texts).data["seller"]) == shows_country
             old_texts = msgspec.structs.replace(texts, look=None)
-            assert "Germany" not in sheet_of(invoice, old_texts).data["seller"]
+            assert "Germany" not in render_input_of(invoice, old_texts).data["seller"]
 
 
 async def test_printed_country_name_does_not_follow_babel():
@@ -30,4 +30,4 @@ async def test_printed_country_name_does_not_follow_babel():
         await request_invoice(platform, link, ADDRESS | {"country": "BA"})
         registration = await platform.service.base.ports.queries.registration(registration_id)
         [(invoice, texts)] = await platform.service.features.invoices.read(registration)
-        assert "Bosnia and Herzegovina" in sheet_of(invoice, texts).data["buyer"]
+        assert "Bosnia and Herzegovina" in render_input_of(invoice, texts).data["buyer"]

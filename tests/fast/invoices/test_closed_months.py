@@ -39,7 +39,7 @@ def ticket_type_spec(key, amount_minor, tax_percent, **fields):
     return {"key": key, "title": key, "price": price, "tax_percent": tax_percent, **fields}
 
 
-OFFER = {
+EVENT_SETTINGS = {
     "pools": [{"key": "main", "capacity": 99}],
     "payment": {"transfer": BANK, "at_door": True},
     "categories": [ticket_type_spec("std", 4000, 19), ticket_type_spec("meal", 1500, 7, addon_to=["std"])],
@@ -113,7 +113,7 @@ async def treasurer_in_february(rules=limits.NEWEST_RULES):
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         advance_clock_to(platform, "2031-02-10T12:00")
-        yield Treasurer(platform, await platform.open_event(**OFFER))
+        yield Treasurer(platform, await platform.open_event(**EVENT_SETTINGS))
 
 
 @WITH_OLD_RULES_TOO
@@ -158,7 +158,7 @@ async def test_instalments_with_one_reference_are_separate_payments():
 
 
 async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
-    async with online_shop(categories=OFFER["categories"]) as (platform, provider, event):
+    async with online_shop(categories=EVENT_SETTINGS["categories"]) as (platform, provider, event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         advance_clock_to(platform, "2031-02-10T12:00")
         treasurer, (ada, link) = Treasurer(platform, event), await create_held_order(platform, event)
@@ -187,7 +187,7 @@ async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypa
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
     async with treasurer_in_february(rules) as treasurer:
         platform = treasurer.platform
-        _, events = await create_rebookable_series(platform, **OFFER, slug="pottery")
+        _, events = await create_rebookable_series(platform, **EVENT_SETTINGS, slug="pottery")
         await book(platform, booking(events[:2], payment="at_door", invoice=ADDRESS))
         treasurer.event = events[1]
         ada = await treasurer.newest_registration()
@@ -213,7 +213,7 @@ async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypa
 async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
     async with treasurer_in_february(rules) as treasurer:
-        events = [treasurer.event, await treasurer.platform.open_event(**OFFER, slug="again")]
+        events = [treasurer.event, await treasurer.platform.open_event(**EVENT_SETTINGS, slug="again")]
         body = booking(events, payment="at_door")
         body["dates"][0]["seats"] *= 2
         booked = await book(treasurer.platform, body)
@@ -227,7 +227,7 @@ async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules
 
 async def test_separate_payments_for_one_booking_are_separate_lines():
     async with treasurer_in_february() as treasurer:
-        events = [treasurer.event, await treasurer.platform.open_event(**OFFER, slug="again")]
+        events = [treasurer.event, await treasurer.platform.open_event(**EVENT_SETTINGS, slug="again")]
         await book(treasurer.platform, booking(events, payment="at_door"))
         for event in events:
             treasurer.event = event
@@ -338,7 +338,7 @@ async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
         platform = treasurer.platform
 
         async def invoice_in(zone, slug):
-            treasurer.event = await platform.open_event(**OFFER, slug=slug, time_zone=zone)
+            treasurer.event = await platform.open_event(**EVENT_SETTINGS, slug=slug, time_zone=zone)
             await request_invoice(platform, await treasurer.order())
 
         advance_clock_to(platform, "2031-03-01T02:00")

@@ -19,7 +19,7 @@ from veltrix.formatting.postal_addresses import (
     normalize_postcode,
 )
 from veltrix.invoices.content import read_texts
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 
 
 @pytest.mark.parametrize(
@@ -125,5 +125,5 @@ async def test_issued_invoice_keeps_its_address_layout_when_the_library_changes(
         ((texts,),) = await read_texts(platform.service.base.ports.vault, [registration])
     monkeypatch.setattr("veltrix.formatting.postal_addresses._rules", lambda _: {})
     (invoice,), old_texts = registration.invoices, msgspec.structs.replace(texts, conventions=None)
-    assert sheet_of(invoice, texts).data["buyer"][1:3] == ["London", "N1 1AA"]
-    assert sheet_of(invoice, old_texts).data["buyer"][1] == "N1 1AA London"
+    assert render_input_of(invoice, texts).data["buyer"][1:3] == ["London", "N1 1AA"]
+    assert render_input_of(invoice, old_texts).data["buyer"][1] == "N1 1AA London"

@@ -28,13 +28,13 @@ from veltrix.invoices.layout import electronic_of
 
 
 @pytest.fixture(scope="module")
-def rules():
+def en16931_violations():
     """Yield a function that returns the EN 16931 rules that an XML invoice violates."""
     with rule_set(EN_16931) as find_violations:
         yield find_violations
 
 
-async def test_french_invoices_obey_the_french_rules(rules):
+async def test_french_invoices_obey_the_french_rules(en16931_violations):
     """The French VAT rates are 20% and 5.5%.
 
     A seller without a SIREN (company number, required by BR-FR-10) issues plain EN 16931 invoices.
@@ -45,7 +45,7 @@ async def test_french_invoices_obey_the_french_rules(rules):
     with rule_set(BR_FR) as french_violations:
         for xml in documents:
             facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
-            assert rules(xml) + french_violations(xml) == [], xml.decode()
+            assert en16931_violations(xml) + french_violations(xml) == [], xml.decode()
         # French e-invoicing platforms mark business-to-business invoices, which enables more rules.
         note = b"<ram:Content>B2B</ram:Content><ram:SubjectCode>BAR</ram:SubjectCode>"
         end = b"</rsm:ExchangedDocument>"
@@ -55,7 +55,7 @@ async def test_french_invoices_obey_the_french_rules(rules):
             )
             == []
         )
-        assert rules(plain) == []
+        assert en16931_violations(plain) == []
         assert any("BR-FR-10" in rule for rule in french_violations(plain))
 
 
@@ -75,7 +75,7 @@ async def test_french_invoices_obey_the_french_rules(rules):
         ("EU372000041", "US", ""),
     ],
 )
-def test_no_tax_number_is_dropped(rules, number, country, vat_id):
+def test_no_tax_number_is_dropped(en16931_violations, number, country, vat_id):
     """A VAT ID gets a country prefix.
 
     Any other number appears three times: as each party's identifier and as the seller's tax registration.
@@ -84,23 +84,23 @@ def test_no_tax_number_is_dropped(rules, number, country, vat_id):
     texts.seller = texts.buyer = InvoiceParty("Example", "Quay 1", "1000", "Town", country, number)
     xml = electronic_of(invoice, texts)
     facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
-    assert rules(xml) == []
+    assert en16931_violations(xml) == []
     assert re.findall('schemeID="VA">([^<]*)', xml.decode()) == ([vat_id] * 2 if vat_id else [])
     assert vat_id or xml.decode().count(f">{number}<") == 3
 
 
-def test_invoices_obey_the_official_schema_and_rules(rules):
+def test_invoices_obey_the_official_schema_and_rules(en16931_violations):
     random = Random(1)
     for _ in range(25):
         xml = electronic_of(*any_invoice(random))
         facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
-        assert rules(xml) == [], xml.decode()
+        assert en16931_violations(xml) == [], xml.decode()
 
 
-def test_validation_detects_a_wrong_total(rules):
+def test_validation_detects_a_wrong_total(en16931_violations):
     xml = electronic_of(*any_invoice(Random(2))).decode()
     wrong = re.sub(r"<ram:GrandTotalAmount>[^<]*", "<ram:GrandTotalAmount>0.12", xml)
-    assert any("BR-CO-15" in violation for violation in rules(wrong.encode()))
+    assert any("BR-CO-15" in violation for violation in en16931_violations(wrong.encode()))
 
 
 def test_cancellation_fee_line_is_labelled_as_kept():
@@ -113,7 +113,7 @@ def test_cancellation_fee_line_is_labelled_as_kept():
 
 
 @pytest.mark.parametrize("currency", ["BHD", "KWD", "TND"])
-def test_three_decimal_currency_has_xml_only_if_the_third_decimal_is_zero(rules, currency):
+def test_three_decimal_currency_has_xml_only_if_the_third_decimal_is_zero(en16931_violations, currency):
     """EN 16931 allows only two decimals."""
     random = Random(4)
     invoice, texts = any_invoice(random, currency)
@@ -125,6 +125,6 @@ def test_three_decimal_currency_has_xml_only_if_the_third_decimal_is_zero(rules,
     xml = xml_for_price(11_000)
     assert b"<ram:GrandTotalAmount>11.00<" in xml
     facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
-    assert rules(xml) == []
+    assert en16931_violations(xml) == []
     assert xml_for_price(11_005) is None
     assert xml_for_price(10_000) is None, "the tax has a third decimal"

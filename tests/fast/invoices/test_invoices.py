@@ -26,7 +26,7 @@ from tests.support.invoices.business import (
     BANK,
     COMPANY,
     SELLER,
-    TAXED,
+    TAXED_EVENT,
     books,
     invoicing_platform,
     post_payment,
@@ -46,7 +46,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formats import format_day
 from veltrix.invoices import number_prefixes
 from veltrix.invoices.content import read_requested_invoice
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 from veltrix.notification.mail.ticket_lines import balance_of
 
 
@@ -171,7 +171,7 @@ async def test_invalid_prefix_and_month_get_readable_errors():
 
 async def test_prefix_is_unique_and_fixed_after_the_first_invoice():
     async with invoicing_platform() as (platform, event):
-        other = await platform.open_event(**(TAXED | {"slug": "other"}))
+        other = await platform.open_event(**(TAXED_EVENT | {"slug": "other"}))
 
         async def set_prefix(event_id, prefix):
             response = await platform.organizer.put(
@@ -253,7 +253,7 @@ async def test_invoice_after_the_event_asks_for_a_transfer_instead_of_door_payme
         await request_invoice(platform, created["link"])
         registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
         ((invoice, texts),) = await platform.service.features.invoices.read(registration)
-        sheet = str(sheet_of(invoice, texts).data)
+        sheet = str(render_input_of(invoice, texts).data)
         assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
         assert not balance_of(registration, entry.event, later_ms).at_door
 
@@ -427,7 +427,7 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
     async with running_platform(rules_version=8) as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        registration, _ = await register_buyer(platform, await platform.open_event(**TAXED))
+        registration, _ = await register_buyer(platform, await platform.open_event(**TAXED_EVENT))
         assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
         base, now_ms = platform.service.base, platform.clock.now_ms
         adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
@@ -649,7 +649,7 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
         "price": {"amount_minor": 10700, "currency": "EUR"},
         "tax_percent": 7,
     }
-    categories = [*TAXED["categories"], dinner]
+    categories = [*TAXED_EVENT["categories"], dinner]
     async with invoicing_platform(payment={"transfer": BANK}, categories=categories) as (platform, event):
         seats = [{"category": "std"}, {"category": "dinner"}]
         registration = (await platform.register(event, person("Ada") | {"seats": seats})).json()[
@@ -732,7 +732,7 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
 async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
     price = {"amount_minor": 10700, "currency": "EUR"}
     dinner = {"key": "dinner", "title": "Dinner", "price": price, "tax_percent": 7, "addon_to": ["std"]}
-    offer = {"payment": {"transfer": BANK}, "categories": [*TAXED["categories"], dinner]}
+    offer = {"payment": {"transfer": BANK}, "categories": [*TAXED_EVENT["categories"], dinner]}
     async with invoicing_platform(**offer, pools=[{"key": "main", "capacity": 9}]) as (platform, event):
 
         async def post(path, **body):
@@ -856,7 +856,7 @@ async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_thre
 
 async def test_free_ticket_adds_no_vat_line():
     free = {"key": "child", "title": "Child"}
-    async with invoicing_platform(categories=[*TAXED["categories"], free]) as (platform, event):
+    async with invoicing_platform(categories=[*TAXED_EVENT["categories"], free]) as (platform, event):
         body = person("Ada") | {"seats": [{"category": "std"}, {"category": "child"}]}
         link = (await platform.register(event, body)).json()["link"]
         await request_invoice(platform, link)
@@ -940,14 +940,14 @@ async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch)
         prefixes = set()
         for number in range(1, 5):
             event = await platform.open_event(
-                **(TAXED | {"slug": f"pottery-for-beginners-2031-03-0{number}"})
+                **(TAXED_EVENT | {"slug": f"pottery-for-beginners-2031-03-0{number}"})
             )
             response = await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")
             prefixes.add(response.json()["prefix"])
         assert prefixes == {f"PFB-31030{number}-" for number in range(1, 5)}
         monkeypatch.setattr(number_prefixes, "_TRIES", 2)
         for slug in ("a-very-long-address-here", "a-very-long-address-there"):
-            event = await platform.open_event(**(TAXED | {"slug": slug}))
+            event = await platform.open_event(**(TAXED_EVENT | {"slug": slug}))
             prefix = (await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")).json()["prefix"]
         assert prefix == f"{event[-19:].upper()}-"
 
@@ -957,7 +957,7 @@ async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
         created = (await platform.register(event, person("Ada"))).json()
         link, registration = created["link"], created["registration"]["id"]
         await request_invoice(platform, link)
-        category = TAXED["categories"][0] | {"tax_percent": 7}
+        category = TAXED_EVENT["categories"][0] | {"tax_percent": 7}
         changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": [category]})
         assert changed.status_code == 200, changed.text
         assert len((await request_invoice(platform, link))["items"]) == 1

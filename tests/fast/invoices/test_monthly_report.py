@@ -16,7 +16,7 @@ from tests.support.invoices.business import (
     ADDRESS,
     BANK,
     SELLER,
-    TAXED,
+    TAXED_EVENT,
     books,
     invoicing_platform,
     post_payment,
@@ -26,11 +26,11 @@ from tests.support.invoices.business import (
 from tests.support.payments.shop import eventually
 from tests.support.platform import local_today, new_idempotency_key, person
 
-OFFER = {
+EVENT_SETTINGS = {
     "payment": {"transfer": BANK},
     "pools": [{"key": "main", "capacity": 99}],
     "categories": [
-        TAXED["categories"][0] | {"price": {"amount_minor": 9999, "currency": "EUR"}},
+        TAXED_EVENT["categories"][0] | {"price": {"amount_minor": 9999, "currency": "EUR"}},
         {
             "key": "dinner",
             "title": "Dinner",
@@ -129,9 +129,9 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
 
 async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
     """Hal's whole invoice (9999 cents) and 1234 cents of Ida's remain unpaid."""
-    async with invoicing_platform(**OFFER) as (platform, event):
+    async with invoicing_platform(**EVENT_SETTINGS) as (platform, event):
         bookkeeper, month = Bookkeeper(platform), local_today().strftime("%Y-%m")
-        other_event = await platform.open_event(**(TAXED | OFFER | {"slug": "ball"}))
+        other_event = await platform.open_event(**(TAXED_EVENT | EVENT_SETTINGS | {"slug": "ball"}))
         await place_fifteen_orders(bookkeeper, event, other_event)
         with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             files = {filename: archive.read(filename) for filename in archive.namelist()}
@@ -175,7 +175,7 @@ async def test_an_invoice_that_is_written_later_changes_no_closed_month():
 
     The invoice's month shows +99.99 with an invoice and -99.99 without one, so the sale is taxed once.
     """
-    async with invoicing_platform(**OFFER) as (platform, event):
+    async with invoicing_platform(**EVENT_SETTINGS) as (platform, event):
         bookkeeper, today = Bookkeeper(platform), local_today()
         last_month = today.replace(day=1) - timedelta(days=1)
 

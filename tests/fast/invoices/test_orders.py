@@ -33,7 +33,7 @@ OTHER_BUYER = {"name": "Other Ltd"}
 
 
 @pytest.fixture(autouse=True)
-def _without_quiet_time(monkeypatch):
+def _correct_invoices_immediately(monkeypatch):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
 
 

@@ -9,7 +9,13 @@ import msgspec
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.invoices.business import SELLER, TAXED, invoicing_platform, register_buyer, request_invoice
+from tests.support.invoices.business import (
+    SELLER,
+    TAXED_EVENT,
+    invoicing_platform,
+    register_buyer,
+    request_invoice,
+)
 from tests.support.invoices.electronic import (
     FRENCH_COMPANY,
     FRENCH_SELLER,
@@ -25,7 +31,7 @@ from veltrix.records.store import RecordStore
 from veltrix.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.schemas.registration_requests import Buyer
 
-DETAILS = "/v1/invoice-details"
+SELLER_DETAILS_PATH = "/v1/invoice-details"
 
 
 @pytest.mark.parametrize(
@@ -91,10 +97,10 @@ async def test_invoice_becomes_an_xrechnung_only_when_reissued_to_a_public_body(
         registration, _ = await register_buyer(platform, event)
         assert not (await request_invoice(platform, registration, PUBLIC_BODY))["xrechnung"]
         (before,) = await xml_documents(platform, registration)
-        refused = await platform.organizer.put(DETAILS, json=GERMAN_SELLER | {"phone": "none"})
+        refused = await platform.organizer.put(SELLER_DETAILS_PATH, json=GERMAN_SELLER | {"phone": "none"})
         assert [error["field"] for error in refused.json()["errors"]] == ["/phone"]
         saved = await platform.organizer.put(
-            DETAILS, json=GERMAN_SELLER | {"phone": "040\u00a0123\u20134567 "}
+            SELLER_DETAILS_PATH, json=GERMAN_SELLER | {"phone": "040\u00a0123\u20134567 "}
         )
         assert saved.json()["phone"] == "040 123-4567"
         assert (await request_invoice(platform, registration, PUBLIC_BODY))["xrechnung"]
@@ -113,7 +119,7 @@ async def test_the_stored_details_have_only_the_released_fields():
         )
         released = {*SELLER, "tax_number", "registration", "email", "exempt", "receipts", "deductible"}
         assert set((await records.get("acme", "details")).value) == released
-        assert (await platform.organizer.get(DETAILS)).json().items() >= GERMAN_SELLER.items()
+        assert (await platform.organizer.get(SELLER_DETAILS_PATH)).json().items() >= GERMAN_SELLER.items()
         registration, _ = await register_buyer(platform, event)
         await request_invoice(platform, registration, PUBLIC_BODY)
         assert b"xrechnung_3.0" in (await xml_documents(platform, registration))[0]
@@ -149,7 +155,7 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
 async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_id():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TAXED)
+        event = await platform.open_event(**TAXED_EVENT)
         registration, link = await register_buyer(platform, event)
         owner, guest = await sign_in(), await sign_in()
         issue_path = f"/console/events/{event}/people/{registration}/invoices"

@@ -21,7 +21,7 @@ def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
     return Entry("ada", kind, "pay_1", "ada", MoneySource.BY_HAND, amount_minor, *origin, *target, DAY)
 
 
-def sales(*steps):
+def sales_per_step(*steps):
     """Apply each list of rows in turn, and return the change in sales by VAT rate for each list."""
     fold, changes = SalesFold(), []
     for rows in steps:
@@ -31,7 +31,7 @@ def sales(*steps):
 
 
 def test_refund_reverses_a_sale_and_a_failed_refund_restores_it():
-    assert sales(
+    assert sales_per_step(
         [charge(3000, 1900), charge(1000, 700)],
         [entry(4000, OUTSIDE, PRICE, EntryKind.PAYMENT)],
         [charge(-3000, 1900), charge(-1000, 700), entry(4000, PRICE, OWED)],
@@ -41,7 +41,7 @@ def test_refund_reverses_a_sale_and_a_failed_refund_restores_it():
 
 
 def test_changing_ticket_type_moves_the_paid_amount_to_the_new_rate():
-    assert sales(
+    assert sales_per_step(
         [charge(4000, 1900), entry(4000, OUTSIDE, PRICE, EntryKind.PAYMENT)],
         [charge(-4000, 1900), charge(2500, 700), entry(1500, PRICE, OWED)],
         [entry(1500, OWED, OUTSIDE, EntryKind.REFUND)],
@@ -51,7 +51,7 @@ def test_changing_ticket_type_moves_the_paid_amount_to_the_new_rate():
 def test_the_rounding_of_a_fee_changes_no_rate():
     """A fee of one cent can carry only one of the ticket's two VAT rates."""
     cancellation = [charge(-3000, 1900), charge(-1000, 700), charge(1, 1900, Pot.FEE)]
-    assert sales(
+    assert sales_per_step(
         [charge(3000, 1900), charge(1000, 700), entry(4000, OUTSIDE, PRICE, EntryKind.PAYMENT)],
         [*cancellation, entry(1, PRICE, FEE), entry(3999, PRICE, OWED)],
     ) == [{700: 1000, 1900: 3000}, {}]
@@ -60,7 +60,7 @@ def test_the_rounding_of_a_fee_changes_no_rate():
 def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_retained():
     """Rows converted from old rules allocate such a payment to the ticket."""
     undecided = Pot.UNDECIDED, 1
-    assert sales(
+    assert sales_per_step(
         [charge(4000, 1900)],
         [charge(-4000, 1900)],
         [charge(4000, 1900, Pot.UNDECIDED), entry(4000, OUTSIDE, undecided, EntryKind.PAYMENT)],

@@ -30,7 +30,7 @@ from veltrix.jobs.stalls import WorkKind
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.errors import Unavailable
 
-EVENINGS = {
+PAID_EVENING = {
     "starts_at": "2031-03-18T19:00",
     "ends_at": "2031-03-18T21:00",
     "categories": [{"key": "std", "title": "Evening", "price": {"amount_minor": 2000, "currency": "EUR"}}],
@@ -39,10 +39,10 @@ EVENINGS = {
 }
 
 
-async def a_weekly_series(platform, *, series=None, **changes):
+async def create_series_with_dates(platform, *, series=None, **changes):
     """Create a series, and return its id and the event ids of its first four occurrences."""
     series_id = await create_weekly_series(
-        platform, event=await platform.open_event(**EVENINGS | changes), **series or {}
+        platform, event=await platform.open_event(**PAID_EVENING | changes), **series or {}
     )
     return series_id, [occurrence["event"] for occurrence in await dates(platform, series_id)][:4]
 
@@ -71,8 +71,8 @@ async def occurrence_statuses(platform, series):
 # request that starts the job, and checks the result when it is resumed after the outage.
 
 
-async def action(platform):
-    event = await platform.open_event(**EVENINGS)
+async def bulk_action_case(platform):
+    event = await platform.open_event(**PAID_EVENING)
     for name in "Ada", "Bob":
         await platform.register(event, person(name))
     job = (await platform.organizer.post(f"/v1/events/{event}/actions", json={"action": "confirm"})).json()
@@ -80,8 +80,8 @@ async def action(platform):
     assert await balances(platform, [event]) == [("confirmed", 2000)] * 2
 
 
-async def address(platform):
-    _, events = await a_weekly_series(platform)
+async def email_correction_case(platform):
+    _, events = await create_series_with_dates(platform)
     _, path = await create_booking(platform, events)
     yield platform.organizer.patch(path, json={"contact": {"email": "right@example.org"}})
     assert [row["contact"]["email"] for row in await registrations(platform, events)] == [
@@ -89,23 +89,23 @@ async def address(platform):
     ] * 4
 
 
-async def all_dates(platform):
-    _, events = await a_weekly_series(platform)
+async def booking_cancellation_case(platform):
+    _, events = await create_series_with_dates(platform)
     _, path = await create_booking(platform, events)
     yield platform.organizer.post(f"{path}/dates/cancel")
     assert await balances(platform, events) == [("cancelled", 0)] * 4
 
 
-async def answers(platform):
+async def answer_deletion_case(platform):
     """No request starts this job: the clock advances until the form answers expire."""
     form = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "required": False}]}
-    event = await platform.open_event(**EVENINGS, form=form, answers_kept_days=1)
+    event = await platform.open_event(**PAID_EVENING, form=form, answers_kept_days=1)
     await platform.register(event, person(answers={"diet": "vegan"}))
     yield advance_hours(hours=17 * 24, retries=1)
     assert [row["answers"] for row in await registrations(platform, [event])] == [{}]
 
 
-async def slot_cancellation(platform):
+async def slot_cancellation_case(platform):
     event = await platform.open_event(**MUSEUM)
     for name in "Ada", "Bob":
         await platform.register(event, visit(name, "entry/1"))
@@ -113,16 +113,16 @@ async def slot_cancellation(platform):
     assert [row["status"] for row in await registrations(platform, [event])] == ["cancelled"] * 2
 
 
-async def day_refund(platform):
+async def day_refund_case(platform):
     days = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "rule": "FREQ=WEEKLY;COUNT=4"}
-    event = await platform.open_event(**EVENINGS | {"days": days, "ends_at": "2031-04-08T21:00"})
+    event = await platform.open_event(**PAID_EVENING | {"days": days, "ends_at": "2031-04-08T21:00"})
     for name in "Ada", "Bob":
         await platform.register(event, person(name))
     yield platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
     assert [row["payment"]["due_minor"] for row in await registrations(platform, [event])] == [1500] * 2
 
 
-async def reschedule(platform):
+async def reschedule_case(platform):
     event = await platform.open_event()
     (seat,) = (await platform.register(event)).json()["registration"]["seats"]
     scan = {"ticket": seat["ticket"], "scan_id": "scan-on-the-first-date"}
@@ -132,7 +132,7 @@ async def reschedule(platform):
     assert [row["seats"][0].get("checked_in_at") for row in await registrations(platform, [event])] == [None]
 
 
-async def export(platform):
+async def export_case(platform):
     event = await platform.open_event()
     await platform.register(event)
     yield platform.organizer.post(f"/v1/events/{event}/exports", json={"format": "csv"})
@@ -140,7 +140,7 @@ async def export(platform):
     assert "ada@example.org" in (await platform.organizer.get(f"/v1/jobs/{job['id']}/file")).text
 
 
-async def list_import(platform):
+async def import_case(platform):
     event, content = await platform.open_event(), "name,email\nAda,ada@example.org\nBob,bob@example.org\n"
     uploads, body = f"/v1/events/{event}/uploads", {"columns": {"A": "name", "B": "email"}, "category": "std"}
     upload = (
@@ -154,26 +154,26 @@ async def list_import(platform):
     assert (await platform.organizer.get(f"{uploads}/{upload['id']}")).status_code == 404
 
 
-async def invoice_books(platform):
+async def accounting_export_case(platform):
     yield platform.organizer.post("/v1/invoice-books", json={"month": "2031-02"})
     assert (await platform.organizer.get("/v1/jobs")).json()["items"][0]["file"]
 
 
-async def message(platform):
+async def message_case(platform):
     path = f"/v1/events/{await platform.open_event()}/messages"
     body = {"texts": {"en": {"subject": "Room", "text": "We meet upstairs."}}, "send": {"when": "now"}}
     yield platform.organizer.post(path, json=body)
     assert [sent["status"] for sent in (await platform.organizer.get(path)).json()["items"]] == ["sent"]
 
 
-async def invitations(platform):
+async def invitations_case(platform):
     path = f"/v1/events/{await platform.open_event()}/invitations"
     yield platform.organizer.post(path, json={"addresses": "ada@example.org"})
     assert (await platform.organizer.get(path)).json()["counts"]["unsent"] == 0
     assert len(await platform.notification_settings.actions(0, 10)) == 1
 
 
-async def invitation_deletion(platform):
+async def invitation_deletion_case(platform):
     event = await platform.open_event()
     await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": "ada@example.org"})
     await platform.organizer.post(f"/v1/events/{event}/cancel")
@@ -181,21 +181,21 @@ async def invitation_deletion(platform):
     assert await platform.service.base.stores.invitations.last_number("acme", event) == 0
 
 
-async def new_series(platform):
-    body = {"event": await platform.open_event(**EVENINGS), "rule": "FREQ=WEEKLY;COUNT=3"}
+async def new_series_case(platform):
+    body = {"event": await platform.open_event(**PAID_EVENING), "rule": "FREQ=WEEKLY;COUNT=3"}
     yield platform.organizer.post("/v1/series", json=body)
     assert [event["status"] for event in (await platform.organizer.get("/v1/events")).json()["items"]] == [
         "open"
     ] * 3
 
 
-async def pass_offer(platform):
-    series, _ = await a_weekly_series(platform)
+async def pass_offer_case(platform):
+    series, _ = await create_series_with_dates(platform)
     yield platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
     assert len((await platform.organizer.get(f"/v1/series/{series}/cards")).json()["offers"]) == 1
 
 
-async def pass_sync(platform):
+async def pass_sync_case(platform):
     """Cancelling a series closes the sale of its multi-visit passes."""
     series, sale = await create_pass_sale(platform)
     first = (await dates(platform, series))[0]["event"]
@@ -203,14 +203,14 @@ async def pass_sync(platform):
     assert (await platform.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
 
 
-async def series_change(platform):
-    series, events = await a_weekly_series(platform)
+async def series_change_case(platform):
+    series, events = await create_series_with_dates(platform)
     yield platform.organizer.post(f"/v1/series/{series}/changes", json={"event": events[2], "what": "cancel"})
     assert await occurrence_statuses(platform, series) == ["open"] * 2 + ["cancelled"] * 4
 
 
-async def rebooking(platform):
-    _, events = await a_weekly_series(platform, series={"changeable_until": 24})
+async def rebooking_case(platform):
+    _, events = await create_series_with_dates(platform, series={"changeable_until": 24})
     created = (await platform.register(events[0])).json()
     path = f"/v1/registrations/{created['registration']['id']}"
     assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2000})).is_success
@@ -218,30 +218,30 @@ async def rebooking(platform):
     assert await balances(platform, events) == [("cancelled", 0), ("confirmed", 2000)]
 
 
-CASES = {
-    "action": action,
-    "reschedule": reschedule,
-    "day_refund": day_refund,
-    "slot_cancellation": slot_cancellation,
-    "address": address,
-    "all-dates": all_dates,
-    "answers": answers,
-    "export": export,
-    "import": list_import,
-    "invoice_books": invoice_books,
-    "invitation_deletion": invitation_deletion,
-    "invitations": invitations,
-    "message": message,
-    "series": new_series,
-    "series-card": pass_offer,
-    "series-card-likeness": pass_sync,
-    "series-change": series_change,
-    "series-date": rebooking,
-    "series-rebooking": rebooking,
+CASES_BY_JOB_KIND = {
+    "action": bulk_action_case,
+    "reschedule": reschedule_case,
+    "day_refund": day_refund_case,
+    "slot_cancellation": slot_cancellation_case,
+    "address": email_correction_case,
+    "all-dates": booking_cancellation_case,
+    "answers": answer_deletion_case,
+    "export": export_case,
+    "import": import_case,
+    "invoice_books": accounting_export_case,
+    "invitation_deletion": invitation_deletion_case,
+    "invitations": invitations_case,
+    "message": message_case,
+    "series": new_series_case,
+    "series-card": pass_offer_case,
+    "series-card-likeness": pass_sync_case,
+    "series-change": series_change_case,
+    "series-date": rebooking_case,
+    "series-rebooking": rebooking_case,
 }
 
 
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", CASES_BY_JOB_KIND)
 @in_simulated_time
 async def test_every_kind_of_job_outlasts_an_outage(name):
     """Command processing stops when the job starts.
@@ -251,8 +251,8 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
     """
     rules_version = 10 if name == "series-date" else limits.NEWEST_RULES
     async with simulated_platform(rules_version=rules_version) as platform:
-        jobs, case, job_ids = platform.service.jobs, CASES[name](platform), []
-        assert jobs.kinds.keys() == CASES.keys()
+        jobs, case, job_ids = platform.service.jobs, CASES_BY_JOB_KIND[name](platform), []
+        assert jobs.kinds.keys() == CASES_BY_JOB_KIND.keys()
         request, kind = await anext(case), jobs.kinds[name]
 
         async def interrupted_step(context):
@@ -304,7 +304,7 @@ async def test_paid_course_is_fully_cancelled_after_an_outage(hours):
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         terms = TERMS | {"refund_steps": steps, "returning_until": 24}
-        _, events = await a_weekly_series(
+        _, events = await create_series_with_dates(
             platform, series={"only_together": True, "rule": "FREQ=WEEKLY;COUNT=4"}, **terms
         )
         link, _ = await create_booking(platform, events, "online")
@@ -323,7 +323,7 @@ async def test_paid_course_is_fully_cancelled_after_an_outage(hours):
 @in_simulated_time
 async def test_interrupted_booking_cancellation_completes_after_the_deadline():
     async with simulated_platform() as platform:
-        _, events = await a_weekly_series(platform, returning_until=24)
+        _, events = await create_series_with_dates(platform, returning_until=24)
         link, path = await create_booking(platform, events)
         assert (
             await platform.organizer.post(f"{path}/dates/payments", json={"amount_minor": 8000})
@@ -347,7 +347,7 @@ async def test_interrupted_booking_cancellation_completes_after_the_deadline():
 @in_simulated_time
 async def test_one_bank_transfer_for_a_course_is_recorded_once():
     async with simulated_platform(partitions=3) as platform:
-        _, events = await a_weekly_series(platform)
+        _, events = await create_series_with_dates(platform)
         _, path = await create_booking(platform, events)
         body = {"amount_minor": 8000, "reference": "statement 1"}
         repeat = await send_during_outage(platform, platform.organizer, f"{path}/dates/payments", body)
@@ -360,7 +360,7 @@ async def test_one_bank_transfer_for_a_course_is_recorded_once():
 async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
     """The first job also cannot be stopped halfway, and its retries append nothing to the log."""
     async with simulated_platform() as platform:
-        _, events = await a_weekly_series(platform)
+        _, events = await create_series_with_dates(platform)
         await create_booking(platform, events)
         paths = [
             f"/v1/registrations/{row['id']}/dates/payments" for row in await registrations(platform, events)
@@ -386,7 +386,7 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
 @in_simulated_time
 async def test_a_repeated_rebooking_gets_the_new_registration():
     async with simulated_platform(partitions=3) as platform:
-        _, events = await a_weekly_series(platform, series={"changeable_until": 24})
+        _, events = await create_series_with_dates(platform, series={"changeable_until": 24})
         created = (await platform.register(events[0])).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2000})).is_success
@@ -401,7 +401,7 @@ async def test_a_repeated_rebooking_gets_the_new_registration():
 async def test_job_abandoned_by_release_0_7_resumes_only_when_the_request_is_retried():
     """The job must not resume by itself, because the organizer may have recorded the rest manually."""
     async with simulated_platform() as platform:
-        _, events = await a_weekly_series(platform)
+        _, events = await create_series_with_dates(platform)
         _, path = await create_booking(platform, events)
         request = {"json": {"amount_minor": 8000}, "headers": {"idempotency-key": new_idempotency_key()}}
         await platform.stop_processing()
@@ -423,7 +423,7 @@ async def test_series_is_completed_after_a_crash_before_its_job_starts():
     async with simulated_platform() as platform:
         jobs, body = (
             platform.service.jobs,
-            {"event": await platform.open_event(**EVENINGS), "rule": "FREQ=WEEKLY;COUNT=3"},
+            {"event": await platform.open_event(**PAID_EVENING), "rule": "FREQ=WEEKLY;COUNT=3"},
         )
 
         async def die(*_arguments, **_options):

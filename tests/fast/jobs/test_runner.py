@@ -21,7 +21,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
 
-KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", created_ms=0)
+API_KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", created_ms=0)
 
 
 class Params(msgspec.Struct):
@@ -38,7 +38,7 @@ def job_kind_with_step(step):
     return JobKind("test", Params, Progress, step)
 
 
-UNREGISTERED = job_kind_with_step(None)
+UNREGISTERED_KIND = job_kind_with_step(None)
 
 
 async def wait_for_job_end(jobs: JobRunner, job: str):
@@ -92,7 +92,7 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
         )
         first.register(kind := job_kind_with_step(make_step("first", 2)))
         second.register(job_kind_with_step(make_step("second", None)))
-        record = await first.start(KEY, kind, Params(), total=5)
+        record = await first.start(API_KEY, kind, Params(), total=5)
         first_task = asyncio.create_task(first.run())
         await hanging.wait()
         first_task.cancel()
@@ -118,14 +118,14 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
     async with running_platform(deciding=False) as platform:
         jobs = platform.service.jobs
         jobs.register(kind := job_kind_with_step(step))
-        path = f"/v1/jobs/{(await jobs.start(KEY, kind, Params(), total=9)).id}"
+        path = f"/v1/jobs/{(await jobs.start(API_KEY, kind, Params(), total=9)).id}"
         await step_started.wait()
         stopped = (await platform.organizer.delete(path)).json()
         assert (stopped["status"], stopped["stopping"]) == ("running", True)
         release_step.set()
         job = await wait_for_job_end(jobs, path.rpartition("/")[2])
         assert (job.status, job.done) == (JobStatus.STOPPED, 1)
-        later = await jobs.start(KEY, kind, Params(), due_ms=platform.clock.now_ms() + 60_000)
+        later = await jobs.start(API_KEY, kind, Params(), due_ms=platform.clock.now_ms() + 60_000)
         assert (await platform.organizer.delete(f"/v1/jobs/{later.id}")).json()["status"] == "stopped"
         other = platform.client(await platform.new_key("write", organizer="other"))
         assert (await other.delete(path)).status_code == 404
@@ -153,7 +153,7 @@ async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(mon
     async with running_platform(deciding=False) as platform:
         jobs = platform.service.jobs
         jobs.register(kind := job_kind_with_step(step))
-        record = await jobs.start(KEY, kind, Params())
+        record = await jobs.start(API_KEY, kind, Params())
         await wait_for_job_end(jobs, record.id)
         assert not errors
         job = (
@@ -181,16 +181,16 @@ async def test_jobs_wait_while_many_requests_are_open():
 async def test_idempotency_key_returns_the_same_job_and_rejects_other_params():
     async with running_platform(deciding=False) as platform:
         jobs = platform.service.jobs
-        records = [await jobs.start(KEY, UNREGISTERED, Params(1), once="one") for _ in range(2)]
+        records = [await jobs.start(API_KEY, UNREGISTERED_KIND, Params(1), once="one") for _ in range(2)]
         assert records[0].id == records[1].id
         with pytest.raises(Problem, match="key_reused"):
-            await jobs.start(KEY, UNREGISTERED, Params(2), once="one")
+            await jobs.start(API_KEY, UNREGISTERED_KIND, Params(2), once="one")
 
 
 async def test_expired_documents_are_deleted():
     async with running_platform(deciding=False) as platform:
         records = platform.service.jobs.records
-        job = (await platform.service.jobs.start(KEY, UNREGISTERED, Params())).value
+        job = (await platform.service.jobs.start(API_KEY, UNREGISTERED_KIND, Params())).value
         old = records.new("acme", "old", job, 1, expires_ms=1)
         await records.add(old)
         platform.service.jobs._last_expiry_s = -1e9
@@ -200,7 +200,7 @@ async def test_expired_documents_are_deleted():
 
 async def store_raw_job(jobs: JobRunner, **fields) -> str:
     """Store a due job with these raw fields, as another release might, and return its id."""
-    record = await jobs.start(KEY, UNREGISTERED, Params())
+    record = await jobs.start(API_KEY, UNREGISTERED_KIND, Params())
     await jobs.records.change(record, msgspec.structs.replace(record.value, **fields), due_ms=1)
     return record.id
 
@@ -255,7 +255,7 @@ async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(erro
     async with simulated_platform() as platform:
         jobs = platform.service.jobs
         jobs.register(kind := job_kind_with_step(step))
-        job_id = (await jobs.start(KEY, kind, Params())).id
+        job_id = (await jobs.start(API_KEY, kind, Params())).id
         await advance_hours(hours=2)
         (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
         (stalled,) = (await platform.organizer.get("/v1/stalled-work")).json()["items"]

@@ -24,43 +24,57 @@ OPEN_INVOICE = {
     "event": "evt_1", "event_title": "Fair", "registration": "reg_1", "number": "7", "date": "2031-03-01",
     "due": None, "open_minor": 119, "currency": "EUR", "lacks_address": False,
 }  # fmt: skip
-ACTION = {
+ACTION_PARAMS = {
     "action": "cancel", "tag": "", "percent": None, "people": {}, "category": "", "to": "", "message": None,
     "at_once": False,
 }  # fmt: skip
-PAYMENT = {
+PAYMENT_PARAMS = {
     "do": "pay", "registration": "reg_1", "operation": "recordPayment", "amount_minor": 900, "reference": "",
     "source": "by_hand", "accept_less": False, "undo": False,
 }  # fmt: skip
-OFFER = {
+PASS_OFFER_PARAMS = {
     "series": "ser_1", "ticket": "std", "visits": 10, "months": 12,
     "price": {"amount_minor": 9000, "currency": "EUR"},
 }  # fmt: skip
-UPDATE = {
+SERIES_CHANGE_PARAMS = {
     "series": "ser_1", "event": "evt_1", "what": "change", "fields": ["venue"], "dates": [2, 3],
     "refund": False,
 }  # fmt: skip
-IMPORT = {"upload": "upl_1", "columns": {"A": "name", "B": "email"}, "category": "", "again": False}
+IMPORT_PARAMS = {"upload": "upl_1", "columns": {"A": "name", "B": "email"}, "category": "", "again": False}
 EMPTY_REPORT = {"report": [], "report_parts": 0, "report_name": "c1"}
 
 STORED_JOBS = {
     "action": [
-        (ACTION, EMPTY_REPORT | {"chosen": "c1", "give_back": 0, "unsent": 0, "record": 0, "plan": []}),
         (
-            ACTION | {
-                "action": "move_tickets", "people": {"category": "go"}, "category": "go", "to": "rust",
-                "message": {"en": {"subject": "Moved", "text": "Sorry"}}, "quiet": True,
+            ACTION_PARAMS,
+            EMPTY_REPORT | {"chosen": "c1", "give_back": 0, "unsent": 0, "record": 0, "plan": []},
+        ),
+        (
+            ACTION_PARAMS
+            | {
+                "action": "move_tickets",
+                "people": {"category": "go"},
+                "category": "go",
+                "to": "rust",
+                "message": {"en": {"subject": "Moved", "text": "Sorry"}},
+                "quiet": True,
             },
             {
-                "chosen": "c1", "planned": True, "closed": True, "told": True, "give_back": 500,
-                "report": [["done", "reg_1", 0, ""]], "report_parts": 2, "report_name": "c2",
+                "chosen": "c1",
+                "planned": True,
+                "closed": True,
+                "told": True,
+                "give_back": 500,
+                "report": [["done", "reg_1", 0, ""]],
+                "report_parts": 2,
+                "report_name": "c2",
                 "plan": [["reg_2", 3, [["/v1/registrations/reg_2/move", {"seat": 1}]], "", ""]],
             },
         ),
     ],
     "address": [({"command": "cmd_1", "by_registrant": False}, {"looks": 2})],
     "all-dates": [
-        (PAYMENT | {"day": "", "identity": ""}, {"parts": [["reg_1", 900]], "told": False}),
+        (PAYMENT_PARAMS | {"day": "", "identity": ""}, {"parts": [["reg_1", 900]], "told": False}),
         ({"do": "give_back", "registration": "reg_1"}, {"parts": [], "fees": {}}),
         (
             {"do": "give_back", "registration": "reg_1", "by": "registrant"},
@@ -77,8 +91,8 @@ STORED_JOBS = {
         ({"people": {"q": "ada"}, "format": "csv", "by": "seat", "metadata": []}, {"file": FILE}),
     ],
     "import": [
-        (IMPORT, EMPTY_REPORT | {"mails": 0}),
-        (IMPORT | {"dates": "day_first", "incomplete": False, "quiet": True}, {}),
+        (IMPORT_PARAMS, EMPTY_REPORT | {"mails": 0}),
+        (IMPORT_PARAMS | {"dates": "day_first", "incomplete": False, "quiet": True}, {}),
     ],
     "invoice_books": [
         (
@@ -94,12 +108,16 @@ STORED_JOBS = {
         ({"message": "msg_1", "turn": 2}, {"place": 1, "after": -1}),
     ],
     "series": [({"series": "ser_1", "tidy": False}, {"tried": [1, 2]})],
-    "series-card": [(OFFER | {"tax_percent": 19.0, "tax_parts": []}, {})],
+    "series-card": [(PASS_OFFER_PARAMS | {"tax_percent": 19.0, "tax_parts": []}, {})],
     "series-card-likeness": [({"series": "ser_1"}, {})],
     "series-change": [
-        (UPDATE, {"begun": True, "before": {}, "body": {"venue": None}, "at": "2031-03-04T19:00"}),
         (
-            UPDATE | {"before": {"evt_1": "2031-03-04T19:00"}}
+            SERIES_CHANGE_PARAMS,
+            {"begun": True, "before": {}, "body": {"venue": None}, "at": "2031-03-04T19:00"},
+        ),
+        (
+            SERIES_CHANGE_PARAMS
+            | {"before": {"evt_1": "2031-03-04T19:00"}}
             | {"tells": False, "by_hand": False, "full_refund": True},
             {},
         ),
@@ -118,15 +136,15 @@ STORED_JOBS = {
             | {"of_giver": [], "days": []},
         )
     ],
-}  # fmt: skip
+}
 """The `order` and `state` of jobs as releases store them, by kind."""
 
 OLDER_JOBS = [
     ("action", {"action": "cancel", "tag": "", "people": {}}, {"chosen": "c1"}),  # 0.3.0
     ("invoice_books", {"month": "2031-03", "files": True}, {"taxes": [TAX], "file": FILE}),  # 0.4.0
     ("series-date", {"registration": "reg_1", "to": "evt_2"}, {"confirmed": True, "made": "reg_2"}),
-    ("all-dates", PAYMENT, {"parts": [["reg_1", 900]]}),  # 0.5.0
-    ("series-card", OFFER | {"tax_percent": 0}, {}),  # 0.6.0
+    ("all-dates", PAYMENT_PARAMS, {"parts": [["reg_1", 900]]}),  # 0.5.0
+    ("series-card", PASS_OFFER_PARAMS | {"tax_percent": 0}, {}),  # 0.6.0
 ]  # fmt: skip
 """Jobs of releases that lacked some fields."""
 
@@ -159,6 +177,6 @@ async def test_params_hash_matches_released_versions():
         jobs = platform.service.jobs
         kind = jobs.kinds["import"]
         record = await jobs.start(
-            KEY, kind, kind.params_type(**IMPORT), due_ms=platform.clock.now_ms() + 60_000
+            KEY, kind, kind.params_type(**IMPORT_PARAMS), due_ms=platform.clock.now_ms() + 60_000
         )
         assert record.value.asked == "6d1ae7cc2aa40a54d289b6c78d597976"

@@ -101,7 +101,7 @@ async def test_money_in_transit_is_balanced():
     """
     sale = CheckedSale()
     old, new = sale.sell(), sale.register("std")
-    sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new, (1,)), actor=Actor.SYSTEM)
+    sale.submit(LeaveOccurrence(old, sale.partition.registration(old).person, new, (1,)), actor=Actor.SYSTEM)
     assert await sale.run_checks() == [2, 0]
 
 

@@ -39,7 +39,7 @@ def charged_by_rate(rows):
 def set_vat(sale, tax_bp):
     event = sale.partition.event(sale.event)
     categories = tuple(replace(category, tax_bp=tax_bp) for category in event.spec.categories)
-    sale.ask(ask.ChangeEvent(replace(event.spec, categories=categories), event.version))
+    sale.submit(ask.ChangeEvent(replace(event.spec, categories=categories), event.version))
 
 
 async def test_each_instalment_has_its_own_day():
@@ -65,8 +65,8 @@ async def test_ticket_keeps_the_vat_rate_at_which_it_was_sold():
     sale.pay(first, 10_000)
     sale.register("std")
     assert charged_by_rate(await sale.rows()) == {1_900: 20_000, 700: 10_000}
-    sale.update()
-    sale.ask(ask.Cancel(second))
+    sale.adopt_newest_rules()
+    sale.submit(ask.Cancel(second))
     assert charged_by_rate(await sale.rows()) == {1_900: 10_000, 700: 10_000}
 
 
@@ -93,7 +93,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
     registration = sale.register("std", "std")
     sale.pay(registration, 20_000, day="2027-01-02")
     rows_before = len(await sale.rows())
-    sale.ask(ask.Transfer(registration, "friend", dummy_payload("cmd_1"), seat=2))
+    sale.submit(ask.Transfer(registration, "friend", dummy_payload("cmd_1"), seat=2))
     rows = (await sale.rows())[rows_before:]
     assert money_movements(rows) == [("move", 10_000, "2027-01-15")] * 2
     assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
@@ -105,7 +105,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
 async def test_change_to_a_free_ticket_reverses_the_charge():
     sale = Sale(3)
     registration = sale.partition.registered(sale.event, "std")
-    sale.ask(ask.Move(registration, seat=1, category="free"))
+    sale.submit(ask.Move(registration, seat=1, category="free"))
     assert [row.amount_minor for row in await sale.rows()] == [10_000, -10_000]
 
 

@@ -198,11 +198,11 @@ def test_corrupted_report_is_parsed_or_rejected_cleanly(data):
     assert all(len(token) == len(TOKEN) for token in report.tokens)
 
 
-NESTED = b"".join(
+NESTED_MULTIPARTS = b"".join(
     b"Content-Type: multipart/mixed; boundary=b%d\n\n--b%d\n" % (depth, depth) for depth in range(20_000)
 )
-HOSTILE = {
-    "deeply nested": b"Content-Type: multipart/report; boundary=b0\n\n--b0\n" + NESTED,
+HOSTILE_REPORTS = {
+    "deeply nested": b"Content-Type: multipart/report; boundary=b0\n\n--b0\n" + NESTED_MULTIPARTS,
     "many boundaries": b"Content-Type: multipart/report; boundary=b\n\n" + b"--b\n" * 200_000,
     "a quote that never ends": b'Content-Type: multipart/report; x="' + b";" * 60_000 + b"\n\n",
     "many headers": b"".join(b"a%d: b\n" % number for number in range(6_000)),
@@ -219,11 +219,11 @@ HOSTILE = {
 }
 
 
-@pytest.mark.parametrize("name", HOSTILE)
+@pytest.mark.parametrize("name", HOSTILE_REPORTS)
 def test_hostile_report_is_rejected_within_a_second(name):
     began_s = time.process_time()
     with pytest.raises(UnusableReport):
-        parse_bounce_report(HOSTILE[name])
+        parse_bounce_report(HOSTILE_REPORTS[name])
     assert time.process_time() - began_s < 1.0
 
 
@@ -250,30 +250,30 @@ def test_report_attached_to_an_ordinary_mail_is_rejected():
     assert caught.value.fault is ReportFault.NO_REPORT
 
 
-DAEMON = "From: MAILER-DAEMON@mx.example\nSubject: Not delivered"
-QUOTED = f"\n\nReceived: by mx\nMessage-ID: <{NOTICE}@t.example>\n\nThe talk on 5.7.1 is delayed.\n"
+DAEMON_HEADERS = "From: MAILER-DAEMON@mx.example\nSubject: Not delivered"
+QUOTED_MAIL = f"\n\nReceived: by mx\nMessage-ID: <{NOTICE}@t.example>\n\nThe talk on 5.7.1 is delayed.\n"
 
 
 @pytest.mark.parametrize(
     ("headers", "text", "bounce_kind", "has_failed"),
     [
-        (DAEMON, "550 5.1.1 No such user", Said.HARD, True),
-        (DAEMON, "after RCPT TO: 550 No such user", Said.HARD, True),
-        (DAEMON, "after DATA: 550 No such user", Said.SOFT, True),
-        (DAEMON, "Das Postfach ist voll.", Said.SOFT, True),
-        (f"{DAEMON}: Concert delayed", "We gave up.", Said.SOFT, True),
+        (DAEMON_HEADERS, "550 5.1.1 No such user", Said.HARD, True),
+        (DAEMON_HEADERS, "after RCPT TO: 550 No such user", Said.HARD, True),
+        (DAEMON_HEADERS, "after DATA: 550 No such user", Said.SOFT, True),
+        (DAEMON_HEADERS, "Das Postfach ist voll.", Said.SOFT, True),
+        (f"{DAEMON_HEADERS}: Concert delayed", "We gave up.", Said.SOFT, True),
         ("X-Failed-Recipients: ada@example.org", "We gave up.", Said.SOFT, True),
         ("Return-Path: <>", "552 5.2.2 full", Said.SOFT, True),
-        (DAEMON, "550 5.1.1, but the server will\nretry.", Said.SOFT, False),
+        (DAEMON_HEADERS, "550 5.1.1, but the server will\nretry.", Said.SOFT, False),
         ("From: postmaster@mx.example\nSubject: Delayed mail", "Please wait.", Said.SOFT, False),
-        (DAEMON, "Your mail was successfully delivered.", Said.DELIVERED, False),
+        (DAEMON_HEADERS, "Your mail was successfully delivered.", Said.DELIVERED, False),
     ],
 )
 @pytest.mark.parametrize("is_encoded", [False, True])
 def test_plain_text_bounce_is_classified_without_the_quoted_mail(
     headers, text, bounce_kind, has_failed, is_encoded
 ):
-    body = f"\n\n{text}{QUOTED}".encode()
+    body = f"\n\n{text}{QUOTED_MAIL}".encode()
     if is_encoded:
         part = b"--b\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(body)
         body = b"\nContent-Type: multipart/mixed; boundary=b\n\n" + part + b"--b--\n"
@@ -293,7 +293,7 @@ def test_plain_text_bounce_is_classified_without_the_quoted_mail(
 )
 def test_reply_or_auto_reply_is_not_a_bounce(headers):
     with pytest.raises(UnusableReport):
-        parse_bounce_report(f"{headers}\n\nI am away. Call 550 1234.{QUOTED}".encode())
+        parse_bounce_report(f"{headers}\n\nI am away. Call 550 1234.{QUOTED_MAIL}".encode())
 
 
 def test_a_report_without_recipients_is_read_as_plain_text():

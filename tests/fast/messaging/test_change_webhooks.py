@@ -38,7 +38,7 @@ from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.errors import OutcomeUnknown
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Endpoint
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
 from veltrix.records.withheld_mails import WithheldMailStore
@@ -86,7 +86,7 @@ async def deliver_webhooks(platform):
     async def is_done():
         actions = await platform.notification_settings.actions((await platform.notices.progress()).seq, 1)
         is_planned = await platform.notices.position(0) == (await platform.ledger.head(0)).next_seq - 1
-        notices = await platform.notices.search(Wanted(channel="webhook"), None, 1_000)
+        notices = await platform.notices.search(NoticeFilter(channel="webhook"), None, 1_000)
         return is_planned and not actions and all(row.status is NoticeStatus.ACCEPTED for row in notices)
 
     await service.start()
@@ -230,7 +230,7 @@ async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed
         assert "practice" not in failed["registration"]
 
 
-def die_once_after_queueing(platform):
+def crash_once_after_queueing(platform):
     """Make the next webhook get queued and then raise, as if the process had crashed."""
     settings, crashes = platform.notification_settings, []
     add_actions = settings.add_actions
@@ -248,7 +248,7 @@ async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webh
     async with online_shop() as (platform, provider, event):
         endpoint_id = await subscribe(platform)
         registration, payment = await register_and_pay_online(platform, provider, event)
-        page, crashes = provider.page_of(payment), die_once_after_queueing(platform)
+        page, crashes = provider.page_of(payment), crash_once_after_queueing(platform)
         advance_clock(platform, 10)
         for withdrawn_minor in (100, 0):
             page.disputed, page.withdrawn_minor = True, withdrawn_minor
@@ -276,7 +276,7 @@ async def test_a_series_is_reported_from_its_creation_to_its_end():
             await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 5})
         await wait_for_series(platform, series)
         events = {date["event"] for date in await dates(platform, series)}
-        die_once_after_queueing(platform)
+        crash_once_after_queueing(platform)
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 503
         advance_clock(platform, round(limits.WORK_LEASE_S) + 1)
 

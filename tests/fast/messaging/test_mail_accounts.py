@@ -20,7 +20,7 @@ import pytest
 from tests.support.console.browsing import Browser, link_in, running_console
 from tests.support.messaging.accounts import mail_account_harness, until
 from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
-from tests.support.messaging.harness import MESSAGE_TEXTS, NOW
+from tests.support.messaging.harness import MESSAGE_TEXTS, SEND_NOW
 from tests.support.messaging.microsoft import APP, SECRET, running_token_endpoint
 from tests.support.notification.harness import SIGNER
 from tests.support.notification.mail_server import MailServer, certificate, serving
@@ -45,7 +45,7 @@ from veltrix.ports.notification.accounts import (
 )
 from veltrix.ports.notification.channel import Mail
 
-ROOMY = {"pools": [{"key": "main", "capacity": 50}]}
+LARGE_CAPACITY = {"pools": [{"key": "main", "capacity": 50}]}
 
 
 @pytest.fixture(autouse=True)
@@ -75,9 +75,9 @@ async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
         registration = (await platform.register(event, person())).json()["registration"]["id"]
         await until(harness.files)
         path = f"/v1/events/{event}/messages"
-        message = (await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": NOW})).json()[
-            "message"
-        ]["id"]
+        message = (
+            await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": SEND_NOW})
+        ).json()["message"]["id"]
 
         async def deliveries():
             return (await platform.organizer.get(f"{path}/{message}")).json()["deliveries"]
@@ -217,7 +217,7 @@ async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tm
 async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
     """Twelve mails are more than the deployment may have in flight at once."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event(**ROOMY)
+        platform, event = harness.platform, await harness.platform.open_event(**LARGE_CAPACITY)
         await harness.save()
         harness.server.hang = "MAIL"
         for number in range(12):
@@ -319,7 +319,7 @@ async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp
         )
         saved = await harness.save(microsoft=APP, password=SECRET)
         assert (saved.json()["microsoft"], SECRET in saved.text) == (APP, False)
-        event, requests = await harness.platform.open_event(**ROOMY), harness.microsoft.requests
+        event, requests = await harness.platform.open_event(**LARGE_CAPACITY), harness.microsoft.requests
         harness.server.closes = True
         await harness.invite(event, "ada@example.org", "bo@example.org")
         await harness.until_invitations(event, sent=2)
@@ -432,7 +432,7 @@ def test_limits_are_prefilled_for_known_providers():
 async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion(tmp_path):
     """Of ten mails a day, bulk mail may use eight and tickets nine. A forecast of None means no delay."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event(**ROOMY)
+        platform, event = harness.platform, await harness.platform.open_event(**LARGE_CAPACITY)
         browser = await harness.sign_in()
         await harness.save(sending_limits={"per_day": 10})
 
@@ -458,7 +458,7 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
         page = await browser.open(f"/console/events/{event}/invitations")
         assert ("The last e-mail leaves" in page, "Remind" in page) == (True, False)
         path = f"/v1/events/{event}/messages"
-        sent = await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": NOW})
+        sent = await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": SEND_NOW})
         message = sent.json()["message"]["id"]
 
         async def is_waiting():

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.messaging.harness import MESSAGE_TEXTS, NOW, MessageHarness, message_harness
+from tests.support.messaging.harness import MESSAGE_TEXTS, SEND_NOW, MessageHarness, message_harness
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobRunner
@@ -43,7 +43,7 @@ async def test_message_to_the_waitlist_reaches_each_waiting_person_once():
             harness.event, {"contact": {"name": "Zoe", "email": "zoe@example.org", "locale": "de"},
                            "seats": [{"category": "std"}]}
         )  # fmt: skip
-        created = await harness.write(to={"status": "waitlisted"}, send=NOW)
+        created = await harness.write(to={"status": "waitlisted"}, send=SEND_NOW)
         result = await harness.wait_until_ended(created["message"]["id"])
         assert harness.received_texts().keys() == {"zoe"}
         assert result["deliveries"] == {
@@ -83,7 +83,7 @@ async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
     async with message_harness(sending=False) as harness:
         for name in ("Ada", "Bob"):
             await harness.register(name)
-        created = await harness.write(send=NOW)
+        created = await harness.write(send=SEND_NOW)
         path = f"{harness.path}/{created['message']['id']}"
         await harness.until(lambda: _has_queued_actions(harness, 2))
         assert (await harness.platform.organizer.delete(path)).status_code == 204
@@ -131,7 +131,7 @@ async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
         wall_clock.freeze()
         earlier = await harness.write(send={"when": "after_end", "hours": 1})
         await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
-        later = await harness.write(send=NOW)
+        later = await harness.write(send=SEND_NOW)
         wall_clock.resume()
         stopped = (await harness.wait_until_ended(earlier["message"]["id"]))["message"]
         assert (stopped["status"], stopped["reason"]) == ("stopped", "cancelled")
@@ -164,7 +164,7 @@ async def test_message_can_be_edited_until_it_is_sent():
         draft = await harness.write(to={"status": "waitlisted"})
         assert draft["message"]["status"] == "draft"
         path = f"{harness.path}/{draft['message']['id']}"
-        organizer, body = harness.platform.organizer, {"texts": MESSAGE_TEXTS, "send": NOW}
+        organizer, body = harness.platform.organizer, {"texts": MESSAGE_TEXTS, "send": SEND_NOW}
         stale = await organizer.put(path, json=body, headers={"if-match": '"7"'})
         assert stale.status_code == 412
         assert (await organizer.put(path, json=body, headers={"if-match": '"1"'})).status_code == 200
@@ -221,12 +221,12 @@ async def test_data_export_has_messages_and_erasure_deletes_those_with_the_addre
         organizer = harness.platform.organizer
         await harness.register("Ada")
         with_address = {"en": {"subject": "Hello", "text": "Only for ADA@example.org"}}
-        first = await harness.write(send=NOW)
-        second = await harness.write(texts=with_address, send=NOW)
+        first = await harness.write(send=SEND_NOW)
+        second = await harness.write(texts=with_address, send=SEND_NOW)
         with_similar_addresses = {
             "en": {"subject": "Hello", "text": "Ask grada@example.org.\nOr ada@example.org.uk"}
         }
-        third = await harness.write(texts=with_similar_addresses, send=NOW)
+        third = await harness.write(texts=with_similar_addresses, send=SEND_NOW)
         for item in (first, second, third):
             await harness.wait_until_ended(item["message"]["id"])
         report = (await organizer.get("/v1/people/export?email=ada@example.org")).json()
@@ -243,7 +243,7 @@ async def test_retried_request_creates_one_message():
     async with message_harness() as harness:
         await harness.register("Ada")
         organizer, headers = harness.platform.organizer, {"idempotency-key": "news-of-today"}
-        body = {"texts": MESSAGE_TEXTS, "send": NOW}
+        body = {"texts": MESSAGE_TEXTS, "send": SEND_NOW}
         responses = [await organizer.post(harness.path, json=body, headers=headers) for _ in range(2)]
         assert {response.json()["message"]["id"] for response in responses} == {
             responses[0].headers["location"][-36:]
@@ -271,7 +271,7 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
         names = ["Ada", "Bob", "Cem", "Dan", "Eve"]
         for name in names:
             await harness.register(name)
-        created = await harness.write(send=NOW)
+        created = await harness.write(send=SEND_NOW)
         result = await harness.wait_until_ended(created["message"]["id"])
         assert unsaved_steps
         assert list(harness.received_texts()) == [name.lower() for name in names]

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.messaging.harness import NOW, message_harness
+from tests.support.messaging.harness import SEND_NOW, message_harness
 from tests.support.platform import person
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
-NEWS = {"key": "news", "label": "Write to me about other events", "kind": "permission"}
-FORM = {"form": {"questions": [NEWS]}, "pools": [{"key": "main", "capacity": 9}]}
-WORDS = {"en": {"subject": "New: {{ title }}", "text": "Hello {{ name }}, come to {{ title }}: {{ link }}"}}
+CONSENT_QUESTION = {"key": "news", "label": "Write to me about other events", "kind": "permission"}
+EVENT_WITH_CONSENT = {"form": {"questions": [CONSENT_QUESTION]}, "pools": [{"key": "main", "capacity": 9}]}
+ANNOUNCEMENT_TEXTS = {
+    "en": {"subject": "New: {{ title }}", "text": "Hello {{ name }}, come to {{ title }}: {{ link }}"}
+}
 
 
 async def create_earlier_events(harness):
@@ -31,7 +33,7 @@ async def create_earlier_events(harness):
     for year, people in years.items():
         times = {"starts_at": f"{year}-05-01T10:00", "ends_at": f"{year}-05-01T18:00"}
         title = {"default": "en", "values": {"en": f"Party {year}"}}
-        event = await platform.open_event(**FORM, **times, slug=f"y{year}", title=title)
+        event = await platform.open_event(**EVENT_WITH_CONSENT, **times, slug=f"y{year}", title=title)
         for name, agrees in people.items():
             response = await platform.register(event, person(name, answers={"news": agrees}))
             assert response.status_code == 201, response.text
@@ -50,7 +52,7 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
         audience = (await platform.organizer.get(f"{path}?events={','.join(earlier)}")).json()
         assert [event["id"] for event in audience["events"]] == earlier[::-1]
         assert (audience["people"], audience["complete"]) == (1, True)
-        created = await harness.write(texts=WORDS, earlier=earlier, send=NOW)
+        created = await harness.write(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         sent = await harness.wait_until_ended(created["message"]["id"])
         assert (sent["message"]["status"], sent["message"]["people"]) == ("sent", 1)
         mails = harness.received_texts()
@@ -63,7 +65,7 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
             link[link.index("/u/") :], content=b"List-Unsubscribe=One-Click", headers=one_click
         )
         assert stopped.status_code == 200
-        again = await harness.write(texts=WORDS, earlier=earlier, send=NOW)
+        again = await harness.write(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         assert (await harness.wait_until_ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
 
 
@@ -83,5 +85,5 @@ async def test_template_syntax_in_the_event_title_does_not_break_sending():
     """The event's texts are substituted before the message is rendered for each recipient (Ada and Kim)."""
     async with message_harness(title="{{ name }} {% if %}") as harness:
         earlier = await create_earlier_events(harness)
-        created = await harness.write(texts=WORDS, earlier=earlier, send=NOW)
+        created = await harness.write(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         assert (await harness.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 2

@@ -8,14 +8,14 @@ holds a ticket of somebody else's order.
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.messaging.harness import NOW, message_harness
+from tests.support.messaging.harness import SEND_NOW, message_harness
 from tests.support.platform import person
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, dates
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 TEXTS = {"en": {"subject": "News", "text": "Hello {{ name }}, bring a **cup**. {{ join_url }}"}}
-PINNED = "bring a <b>cup</b>"
+PINNED_HTML = "bring a <b>cup</b>"
 
 
 async def order_page(platform, link):
@@ -35,7 +35,9 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
         group_order["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
         ada = (await platform.register(harness.event, group_order)).json()
         waitlisted_link = (await platform.register(harness.event, person("Bob"))).json()["link"]
-        message = (await harness.write(texts=TEXTS, pinned=True, guests=False, send=NOW))["message"]["id"]
+        message = (await harness.write(texts=TEXTS, pinned=True, guests=False, send=SEND_NOW))["message"][
+            "id"
+        ]
         await harness.wait_until_ended(message)
         later_link = (await platform.register(harness.event, person("Eve"))).json()["link"]
         registration = await platform.ledger.registration(ada["registration"]["id"])
@@ -43,16 +45,18 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
             registration.id, registration.seats[1].number, registration.seats[1].holder
         )
         for link in (ada["link"], f"{ada['link']}/tickets"):
-            assert f"Hello Ada &amp; *Co*, {PINNED}" in await order_page(platform, link)
+            assert f"Hello Ada &amp; *Co*, {PINNED_HTML}" in await order_page(platform, link)
         html = await order_page(platform, waitlisted_link)
-        assert PINNED in html and "secret-room" not in html
-        assert PINNED not in await order_page(platform, later_link) + await order_page(platform, guest_link)
-        await platform.organizer.delete(f"{harness.path}/{message}")
-        assert PINNED not in await order_page(platform, ada["link"])
-        await harness.wait_until_ended(
-            (await harness.write(texts=TEXTS, pinned=True, send=NOW))["message"]["id"]
+        assert PINNED_HTML in html and "secret-room" not in html
+        assert PINNED_HTML not in await order_page(platform, later_link) + await order_page(
+            platform, guest_link
         )
-        assert f"Hello Grace, {PINNED}" in await order_page(platform, guest_link)
+        await platform.organizer.delete(f"{harness.path}/{message}")
+        assert PINNED_HTML not in await order_page(platform, ada["link"])
+        await harness.wait_until_ended(
+            (await harness.write(texts=TEXTS, pinned=True, send=SEND_NOW))["message"]["id"]
+        )
+        assert f"Hello Grace, {PINNED_HTML}" in await order_page(platform, guest_link)
 
 
 async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
@@ -70,10 +74,15 @@ async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
         await platform.organizer.post(f"/v1/events/{events[4]}/cancel")
         await platform.register(await platform.open_event(slug="other"), person("Zoe"))
         await harness.wait_until_ended(
-            (await harness.write(texts=TEXTS, pinned=True, dates="upcoming", send=NOW))["message"]["id"]
+            (await harness.write(texts=TEXTS, pinned=True, dates="upcoming", send=SEND_NOW))["message"]["id"]
         )
         assert harness.received_texts().keys() == {"ada", "bob"}
-        assert [PINNED in await order_page(platform, link) for link in links] == [True, True, True, False]
+        assert [PINNED_HTML in await order_page(platform, link) for link in links] == [
+            True,
+            True,
+            True,
+            False,
+        ]
 
 
 async def test_console_counts_recipients_of_all_dates_and_saves_pin_and_date_options():

@@ -17,12 +17,14 @@ from tests.support.platform import Platform, person, running_platform
 from veltrix.domain.identifiers import notice_id
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.notices import Notice, Planned, Wanted
+from veltrix.ports.notification.notices import Notice, NoticeFilter, Planned
 from veltrix.ports.notification.settings import Reason, Suppression
 
 RFC822_HEADERS = {"content-type": "message/rfc822"}
 ONE_CLICK = b"List-Unsubscribe=One-Click"
-MULTIPART = b'--x\r\nContent-Disposition: form-data; name="List-Unsubscribe"\r\n\r\nOne-Click\r\n--x--\r\n'
+ONE_CLICK_MULTIPART = (
+    b'--x\r\nContent-Disposition: form-data; name="List-Unsubscribe"\r\n\r\nOne-Click\r\n--x--\r\n'
+)
 
 
 def address_hash(platform: Platform, email: str = "ada@example.org", organizer: str = "acme") -> str:
@@ -197,7 +199,7 @@ async def test_overlong_address_is_rejected_at_registration():
     ("content", "content_type"),
     [
         (ONE_CLICK, "application/x-www-form-urlencoded"),
-        (MULTIPART, "multipart/form-data; boundary=x"),
+        (ONE_CLICK_MULTIPART, "multipart/form-data; boundary=x"),
         (ONE_CLICK, ""),
     ],
 )
@@ -286,7 +288,7 @@ async def test_order_page_shows_mail_preferences_and_mails_a_link_to_change_them
         assert await platform.notification_settings.suppressions("acme", None, 10) == []
         [action] = await platform.notification_settings.actions(0, 10)
         assert action.kind is AdminActionKind.TICKETS
-        assert action.wanted == Wanted(event=created["registration"]["event"])
+        assert action.wanted == NoticeFilter(event=created["registration"]["event"])
 
 
 async def test_preferences_are_readable_by_link_and_writable_only_by_the_organizer():

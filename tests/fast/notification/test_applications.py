@@ -22,7 +22,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import BankTransfer, OnlinePayment, PaymentTerms
 from veltrix.encoding.encryption import Person
 
-ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14)
+BANK_ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14)
 
 
 async def set_up_application(**changes):
@@ -43,7 +43,7 @@ async def mails(harness):
 
 
 async def test_bank_details_are_sent_only_with_the_approval():
-    harness, ada = await set_up_application(payment=PaymentTerms(transfer=ACCOUNT))
+    harness, ada = await set_up_application(payment=PaymentTerms(transfer=BANK_ACCOUNT))
     await harness.submit(Approve(ada.id), ada.event)
     applied, approved = await mails(harness)
     assert "DE02" not in applied

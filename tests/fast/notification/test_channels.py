@@ -20,13 +20,13 @@ from veltrix.notification.retry import MAIL, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import Attempt, Sent
-from veltrix.ports.notification.notices import Claimed, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import Claimed, NoticeFilter, NoticeStatus
 
 DOWN = Attempt(Sent.NOT_SENT, "connection refused")
 
 
 @dataclass
-class Gateway:
+class FakeSmsGateway:
     """A fake SMS gateway that records messages unless it is down."""
 
     down: bool = False
@@ -43,7 +43,7 @@ class Gateway:
 class SmsSender:
     """A sender that texts the number given as the answer to the event's `phone` question."""
 
-    gateway: Gateway
+    gateway: FakeSmsGateway
     data_loader: NoticeDataLoader
     schedule: Schedule = MAIL
 
@@ -69,7 +69,7 @@ class SmsSender:
 
 
 async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
-    harness, gateway = await NotificationHarness().begin(), Gateway()
+    harness, gateway = await NotificationHarness().begin(), FakeSmsGateway()
     event = await harness.event()
     ada = await harness.register(event, "Ada", answers={"phone": "+49301234"})
     bob = await harness.register(event, "Bob")
@@ -84,7 +84,7 @@ async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
 
 
 async def test_a_new_channel_has_retries_and_a_circuit_breaker():
-    store, settings, gateway = MemoryNotices(), MemoryNotificationSettings(), Gateway(down=True)
+    store, settings, gateway = MemoryNotices(), MemoryNotificationSettings(), FakeSmsGateway(down=True)
     harness = await NotificationHarness(notices=store).begin()
     event = await harness.event()
     people = limits.BREAKER_FAILURES + 2
@@ -104,5 +104,5 @@ async def test_a_new_channel_has_retries_and_a_circuit_breaker():
         harness.clock.ms += round(limits.BREAKER_PAUSE_MAX_S * 1000)
         await process.dispatch()
     assert len(gateway.sent) == people
-    sms_notices = await store.search(Wanted(channel="sms"), None, 100)
+    sms_notices = await store.search(NoticeFilter(channel="sms"), None, 100)
     assert {state.status for state in sms_notices} == {NoticeStatus.ACCEPTED}

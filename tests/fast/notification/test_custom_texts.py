@@ -147,7 +147,7 @@ def test_every_variable_can_be_used_in_every_variant():
         CustomText(Draft(kind, "en", "{{ title }}", source, source)).try_out()
 
 
-PIECES = st.sampled_from(
+TEMPLATE_FRAGMENTS = st.sampled_from(
     [
         "text ",
         "{{ title }}",
@@ -186,7 +186,7 @@ PIECES = st.sampled_from(
 
 
 @settings(max_examples=300, deadline=None)
-@given(st.lists(PIECES, max_size=25) | st.text(max_size=80).map(lambda text: [text]))
+@given(st.lists(TEMPLATE_FRAGMENTS, max_size=25) | st.text(max_size=80).map(lambda text: [text]))
 def test_any_template_is_rejected_or_rendered_quickly(pieces: list[str]):
     began_s = time.process_time()
     try:

@@ -53,14 +53,14 @@ from veltrix.encoding.public_facts import is_public
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.payment_view import describe_cancellation, preview_cancellation
 
-TRANSFER = PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", days=7))
-DOOR = PaymentTerms(at_door=True)
-HALF_BACK = (RefundStep(hours=1, percent=50),)
+PAY_BY_TRANSFER = PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", days=7))
+PAY_AT_DOOR = PaymentTerms(at_door=True)
+HALF_REFUND_POLICY = (RefundStep(hours=1, percent=50),)
 HOUR_MS = 3_600_000
 TODAY = datetime.fromtimestamp(NOW_MS / 1000, UTC).replace(hour=18, minute=0, second=0, microsecond=0)
 
 
-def times(days):
+def evening_times(days):
     """Return the start (18:00) and end (20:00) of the evening that is `days` days from today."""
     start = TODAY + timedelta(days)
     return f"{start:%Y-%m-%dT%H:%M}", f"{start + timedelta(hours=2):%Y-%m-%dT%H:%M}"
@@ -78,7 +78,7 @@ async def create_course(offsets=(10, 17, 24, 31), **changes):
     spec = event_spec(
         time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=ticket_types, **changes
     )
-    days = [Day(f"day-{number}", *times(offset)) for number, offset in enumerate(offsets, 1)]
+    days = [Day(f"day-{number}", *evening_times(offset)) for number, offset in enumerate(offsets, 1)]
     return harness, await harness.event(spec.with_days(days))
 
 
@@ -116,7 +116,7 @@ async def test_each_days_calendar_entry_is_updated_when_it_is_moved_or_cancelled
     ((_, _, body, entries),) = await new_mails(harness)
     assert "4 dates" in body
     assert len({entry.uid for entry in entries}) == 4
-    await harness.submit(MoveDay("day-2", *times(18)), event)
+    await harness.submit(MoveDay("day-2", *evening_times(18)), event)
     ((_, subject, body, (moved,)),) = await new_mails(harness)
     assert subject.startswith("New time for one date")
     assert "It was planned for" in body
@@ -135,7 +135,7 @@ async def test_reminders_follow_the_days():
     harness, event = await create_course(reminders=(168, 24))
     await harness.register(event)
     await harness.submit(CancelDay("day-2"), event)
-    await harness.submit(MoveDay("day-3", *times(33)), event)
+    await harness.submit(MoveDay("day-3", *evening_times(33)), event)
     await new_mails(harness)
     assert await run_reminders_until(harness, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
 
@@ -207,7 +207,7 @@ async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
         await harness.submit(Approve((await harness.register(event, f"Pupil{number}")).id), event)
     ada = await harness.register(event)
     await new_mails(harness)
-    await harness.submit(MoveDay("day-2", *times(18)), event)
+    await harness.submit(MoveDay("day-2", *evening_times(18)), event)
     await harness.submit(Approve(ada.id), event)
     assert (await harness.ledger.registration(ada.id)).status == "waitlisted"
     subjects = [subject for name, subject, *_ in await new_mails(harness) if name == "Ada"]
@@ -220,7 +220,7 @@ async def register_and_pay(harness, event, name="Ada", tickets=1):
     return registration
 
 
-def latest(harness, registration):
+def latest_version(harness, registration):
     versions = (numbered.fact.registration for numbered in reversed(harness.facts))
     return next(version for version in versions if version and version.id == registration.id)
 
@@ -232,7 +232,7 @@ async def refund_day(harness, event, key, *registrations):
     await harness.submit(CancelDay(key, refund=True), event)
     for registration in registrations:
         await harness.submit(RefundDay(registration.id, key), event, actor=Actor.SYSTEM)
-    return [latest(harness, registration).seats[0].price_minor for registration in registrations]
+    return [latest_version(harness, registration).seats[0].price_minor for registration in registrations]
 
 
 async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
@@ -240,13 +240,13 @@ async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
 
     Ada bought five days at €20 each. Bo bought only days 3 and 4, at €50 each.
     """
-    harness, event = await create_course((10, 17, 24, 31, 38), payment=DOOR)
+    harness, event = await create_course((10, 17, 24, 31, 38), payment=PAY_AT_DOOR)
     ada = await harness.register(event)
     await harness.submit(CancelDay("day-5"), event)
     harness.clock.ms += 19 * 24 * HOUR_MS
     bo = await harness.register(event, "Bo")
     view = await harness.view(event)
-    spec = view.spec.with_days([*view.spec.days, Day("extra", *times(45))])
+    spec = view.spec.with_days([*view.spec.days, Day("extra", *evening_times(45))])
     await harness.submit(ChangeEvent(spec, view.version), event)
     assert await refund_day(harness, event, "day-1", ada, bo) == [8_000, 10_000]
     assert await refund_day(harness, event, "extra", ada, bo) == [8_000, 10_000]
@@ -256,27 +256,29 @@ async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
 @pytest.mark.parametrize("tickets", [1, 2])
 @pytest.mark.parametrize("actor", [Actor.REGISTRANT, Actor.ORGANIZER])
 async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(actor, tickets):
-    harness, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    harness, event = await create_course(payment=PAY_BY_TRANSFER, refund_steps=HALF_REFUND_POLICY)
     ada, bo = (
         await register_and_pay(harness, event, "Ada", tickets),
         await register_and_pay(harness, event, "Bo", tickets),
     )
     await refund_day(harness, event, "day-2", ada)
     view = await harness.view(event)
-    preview = preview_cancellation(view, latest(harness, bo), {bo.seats[0].number}, harness.clock.ms, {})
+    preview = preview_cancellation(
+        view, latest_version(harness, bo), {bo.seats[0].number}, harness.clock.ms, {}
+    )
     assert preview.fee_minor == 3_750  # half of the €75 that remain after the day's refund
     sums = []
     for registration in ada, bo:
         await harness.submit(Cancel(registration.id, registration.seats[0].number), event, actor=actor)
         await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-        statement = statement_of(view, latest(harness, registration))
+        statement = statement_of(view, latest_version(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
 
 
 @pytest.mark.parametrize("cancels_all", [False, True])
 async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(cancels_all):
-    harness, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    harness, event = await create_course(payment=PAY_BY_TRANSFER, refund_steps=HALF_REFUND_POLICY)
     ada = await register_and_pay(harness, event, tickets=2)
     await new_mails(harness)
     await harness.submit(CancelDay("day-2", refund=True), event)
@@ -287,10 +289,10 @@ async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(
 
 
 @pytest.mark.parametrize("paid_minor", [10_000, 7_000, 5_000])
-@pytest.mark.parametrize("steps", [HALF_BACK, ()])
+@pytest.mark.parametrize("steps", [HALF_REFUND_POLICY, ()])
 @pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])
 async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_same(moves, steps, paid_minor):
-    harness, event = await create_course(payment=DOOR, refund_steps=steps, returning=True)
+    harness, event = await create_course(payment=PAY_AT_DOOR, refund_steps=steps, returning=True)
     ada, bo = await harness.register(event, "Ada"), await harness.register(event, "Bo")
     for registration, name in (ada, "Ada"), (bo, "Bo"):
         await harness.submit(RecordPayment(registration.id, person_of(name), paid_minor), event)
@@ -301,16 +303,16 @@ async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_sam
             move = Move(registration.id, registration.seats[0].number, category)
             await harness.submit(move, event, actor=Actor.REGISTRANT)
         await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-        assert latest(harness, registration).seats[0].category == moves[-1]
-        statement = statement_of(view, latest(harness, registration))
+        assert latest_version(harness, registration).seats[0].category == moves[-1]
+        statement = statement_of(view, latest_version(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
 
 
 async def test_a_mail_names_the_next_day_with_its_own_hours():
-    harness, event = await create_course(payment=DOOR)
+    harness, event = await create_course(payment=PAY_AT_DOOR)
     ada = await harness.register(event)
-    await harness.submit(MoveDay("day-1", *(time.replace(":00", ":30") for time in times(11))), event)
+    await harness.submit(MoveDay("day-1", *(time.replace(":00", ":30") for time in evening_times(11))), event)
     await new_mails(harness)
     await harness.submit(Cancel(ada.id), event)
     ((_, _, body, _),) = await new_mails(harness)
@@ -318,11 +320,11 @@ async def test_a_mail_names_the_next_day_with_its_own_hours():
 
 
 async def test_an_approved_applicant_who_did_not_pay_is_asked_to_apply_again():
-    harness, event = await create_course(payment=TRANSFER, needs_approval=True)
+    harness, event = await create_course(payment=PAY_BY_TRANSFER, needs_approval=True)
     ada = await harness.register(event)
     await harness.submit(Approve(ada.id), event)
     await new_mails(harness)
-    held = latest(harness, ada)
+    held = latest_version(harness, ada)
     harness.clock.ms = held.hold_deadline_ms + 1
     await harness.submit(ExpireHold(ada.id, held.hold_number), event, actor=Actor.SYSTEM)
     ((_, _, body, _),) = await new_mails(harness)
@@ -339,17 +341,17 @@ async def test_nobody_is_asked_to_pay_by_a_time_that_has_passed(after_deadline_m
 
 
 async def test_day_refund_still_applies_after_changing_ticket_type():
-    harness, event = await create_course(payment=DOOR)
+    harness, event = await create_course(payment=PAY_AT_DOOR)
     ada = await harness.register(event)
     await refund_day(harness, event, "day-2", ada)
     for category in "free", "std":
         await harness.submit(Move(ada.id, ada.seats[0].number, category), event)
-    assert latest(harness, ada).seats[0].price_minor == 7_500
+    assert latest_version(harness, ada).seats[0].price_minor == 7_500
 
 
 async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee():
     """One of four evenings took place."""
-    harness, event = await create_course(payment=TRANSFER)
+    harness, event = await create_course(payment=PAY_BY_TRANSFER)
     ada = await register_and_pay(harness, event)
     await new_mails(harness)
     harness.clock.ms += 12 * 24 * HOUR_MS
@@ -361,7 +363,7 @@ async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee()
 
 async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_later_mails():
     harness, event = await create_course(
-        payment=TRANSFER, refund_steps=(RefundStep(24 * 30, percent=50),), returning=True
+        payment=PAY_BY_TRANSFER, refund_steps=(RefundStep(24 * 30, percent=50),), returning=True
     )
     ada = await register_and_pay(harness, event)
     await refund_day(harness, event, "day-2", ada)
@@ -370,7 +372,7 @@ async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_lat
     ((_, _, body, _),) = await new_mails(harness)
     assert "€" not in body and "refund" not in body
     view, now_ms = await harness.view(event), harness.clock.ms
-    preview = preview_cancellation(view, latest(harness, ada), {ada.seats[0].number}, now_ms, {})
+    preview = preview_cancellation(view, latest_version(harness, ada), {ada.seats[0].number}, now_ms, {})
     description = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
     assert "no further refund" in description and "€25" in description
 
@@ -380,13 +382,16 @@ async def test_a_confirmation_has_only_the_days_that_were_bought():
     harness.clock.ms += 12 * 24 * HOUR_MS
     await harness.register(event, "Bo", "free")
     ((_, _, body, entries),) = await new_mails(harness)
-    assert [f"{entry.start:%Y-%m-%dT%H:%M}" for entry in entries] == [times(17)[0], times(31)[0]]
+    assert [f"{entry.start:%Y-%m-%dT%H:%M}" for entry in entries] == [
+        evening_times(17)[0],
+        evening_times(31)[0],
+    ]
     assert "2 dates" in body
 
 
 async def test_join_link_is_sent_after_payment_but_not_for_a_cancelled_day():
     link = "https://meet.example.org/room"
-    harness, event = await create_course(payment=DOOR, join_url=link)
+    harness, event = await create_course(payment=PAY_AT_DOOR, join_url=link)
     ada = await harness.register(event)
     ((_, _, body, entries),) = await new_mails(harness)
     assert link not in body + str([dict(entry) for entry in entries])
@@ -432,7 +437,7 @@ async def test_mails_about_several_days_explain_their_calendar_files(count, inst
     registration = await harness.register(event)
     ((*_, body, added),) = await new_mails(harness)
     assert f"To add the dates to your calendar, {instruction}" in body
-    await harness.submit(MoveDay("day-2", *times(40)), event)
+    await harness.submit(MoveDay("day-2", *evening_times(40)), event)
     assert "calendar" not in (await new_mails(harness))[0][2]
     await harness.submit(Cancel(registration.id), event)
     ((*_, body, removed),) = await new_mails(harness)
@@ -528,7 +533,9 @@ async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), valid_days=("day-2",))
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,))
-    event = await harness.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
+    event = await harness.event(
+        spec.with_days([Day("day-1", *evening_times(10)), Day("day-2", *evening_times(11))])
+    )
     await harness.register(event)
     await harness.submit(CancelDay("day-2"), event)
     mails = await new_mails(harness)
@@ -542,13 +549,15 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), price_minor=3_000, valid_days=("day-2",))
     spec = event_spec(
-        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,), payment=TRANSFER
+        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,), payment=PAY_BY_TRANSFER
     )
-    event = await harness.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
+    event = await harness.event(
+        spec.with_days([Day("day-1", *evening_times(10)), Day("day-2", *evening_times(11))])
+    )
     ada = await harness.register(event)
     await new_mails(harness)
     await refund_day(harness, event, "day-2", ada)
-    assert latest(harness, ada).status == "held"
+    assert latest_version(harness, ada).status == "held"
     await harness.submit(Cancel(ada.id), event, actor=Actor.SYSTEM)
     bodies = [body for _, _, body, _ in await new_mails(harness)]
     assert any("has cancelled the day that you booked" in body for body in bodies)
@@ -562,7 +571,9 @@ async def test_expired_waitlist_order_gets_one_mail_that_names_only_its_own_day(
     spec = event_spec(
         time_zone="UTC", pools=(PoolSpec("all", capacity=1),), categories=tickets, waitlist=Waitlist(5)
     )
-    event = await harness.event(spec.with_days(Day(f"day-{week}", *times(7 * week)) for week in (1, 2, 3)))
+    event = await harness.event(
+        spec.with_days(Day(f"day-{week}", *evening_times(7 * week)) for week in (1, 2, 3))
+    )
     for name in ("Ada", "Bo"):
         await harness.register(event, name)
     await new_mails(harness)

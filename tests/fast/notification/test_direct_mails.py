@@ -27,13 +27,13 @@ from veltrix.ports.notification.channel import Mail
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.previews import CalendarEntry, Letter
 
-KEY = b"s" * 32
+ENCRYPTION_KEY = b"s" * 32
 
 
 async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
     """Release 0.1 stored the address as it was typed."""
     content = msgspec.msgpack.encode(("me@straße.de", b"Subject: x\r\n\r\n"))
-    payload = encrypt_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
+    payload = encrypt_secret(content, ENCRYPTION_KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
     notification_settings, action = (
         MemoryNotificationSettings(),
         AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=payload),
@@ -41,7 +41,7 @@ async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
     notice = notice_for_direct_mail(
         replace(action, seq=await notification_settings.add_action(action)), "email"
     )
-    mail = await open_direct_mail(notification_settings, KEY, notice, "acme@example.org")
+    mail = await open_direct_mail(notification_settings, ENCRYPTION_KEY, notice, "acme@example.org")
     assert mail.recipient == "me@xn--strae-oqa.de"
 
 
@@ -52,10 +52,12 @@ async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
         AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=b"x" * 40),
     )
     notice = notice_for_direct_mail(replace(action, seq=await settings.add_action(action)), "email")
-    assert (await open_direct_mail(settings, KEY, notice, "acme@example.org")).status is NoticeStatus.DEAD
+    assert (
+        await open_direct_mail(settings, ENCRYPTION_KEY, notice, "acme@example.org")
+    ).status is NoticeStatus.DEAD
     await settings.forget_payload(notice.seq)
     assert (
-        await open_direct_mail(settings, KEY, notice, "acme@example.org")
+        await open_direct_mail(settings, ENCRYPTION_KEY, notice, "acme@example.org")
     ).status is NoticeStatus.SUPPRESSED
 
 
@@ -68,7 +70,7 @@ async def test_sign_in_mail_expires_with_its_link_and_other_direct_mails_do_not(
         assert notice.is_direct
 
 
-def calendars(content: bytes) -> list[bytes]:
+def calendar_attachments(content: bytes) -> list[bytes]:
     """Return the mail's calendar files with their lines unfolded."""
     parts = message_from_bytes(content, policy=policy.default).iter_attachments()
     return [part.get_payload(decode=True).replace(b"\r\n ", b"") for part in parts]
@@ -77,7 +79,7 @@ def calendars(content: bytes) -> list[bytes]:
 def in_the_format_of_release_0_8(content: bytes) -> bytes:
     mail = EmailMessage(policy=policy.SMTP)
     mail.set_content("Text", cte="quoted-printable")
-    for file in calendars(content):
+    for file in calendar_attachments(content):
         mail.add_attachment(file, "text", "calendar", filename="1.ics", params={"method": "REQUEST"})
     return mail.as_bytes()
 
@@ -93,4 +95,6 @@ def test_changing_the_sender_rewrites_calendar_attachments(to_stored_format):
         for sender in ("", "box@club.example")
     )
     sent = with_sender(Mail("ntc_1", "", "ada@example.org", to_stored_format(queued)), "box@club.example")
-    assert calendars(sent.content) == calendars(expected) != calendars(queued)
+    assert (
+        calendar_attachments(sent.content) == calendar_attachments(expected) != calendar_attachments(queued)
+    )

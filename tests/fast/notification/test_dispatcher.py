@@ -52,92 +52,92 @@ class RecordingMeters:
 
 
 @pytest.fixture
-async def stage():
+async def harness():
     return await NotificationHarness().begin()
 
 
-async def test_mail_is_sent_in_the_recipients_language_and_measured(stage):
+async def test_mail_is_sent_in_the_recipients_language_and_measured(harness):
     meters = RecordingMeters()
-    event = await stage.event()
-    jo = await stage.register(event, "Jo", locale="de")
-    await stage.publish()
-    stage.clock.ms += 1_500
-    await stage.new_process(metrics=meters).run()
-    [mail] = stage.mails()
+    event = await harness.event()
+    jo = await harness.register(event, "Jo", locale="de")
+    await harness.publish()
+    harness.clock.ms += 1_500
+    await harness.new_process(metrics=meters).run()
+    [mail] = harness.mails()
     assert mail.recipient == "jo@example.org"
     assert mail.sender == "no-reply@tickets.example"
     parsed = parse_mail(mail.content)
     assert parsed.message["subject"] == "Sie sind angemeldet: Herbsttagung & Messe"
-    notice, status, attempts, _ = await stage.only_notice(jo)
+    notice, status, attempts, _ = await harness.only_notice(jo)
     assert (notice.id, status, attempts) == (mail.notice, NoticeStatus.ACCEPTED, 1)
     assert meters.outcomes == ["accepted"]
     assert meters.delays_s == [1.5]
 
 
-async def test_many_notices_are_sent_once_in_throttled_batches(stage):
+async def test_many_notices_are_sent_once_in_throttled_batches(harness):
     throttle_calls = 0
 
     async def throttle() -> None:
         nonlocal throttle_calls
         throttle_calls += 1
 
-    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=500),)))
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=500),)))
     for number in range(200):
-        await stage.register(event, f"P{number}")
-    await stage.publish()
-    await stage.new_process(throttle=throttle).run()
-    assert isinstance(stage.mailbox, MemoryMailbox)
-    assert len(stage.mailbox.tries) == len(stage.mailbox.sent) == 200
+        await harness.register(event, f"P{number}")
+    await harness.publish()
+    await harness.new_process(throttle=throttle).run()
+    assert isinstance(harness.mailbox, MemoryMailbox)
+    assert len(harness.mailbox.tries) == len(harness.mailbox.sent) == 200
     assert throttle_calls >= 200 / limits.NOTICE_CHUNK
-    assert (await stage.notices.counts())[NoticeStatus.ACCEPTED] == 200
+    assert (await harness.notices.counts())[NoticeStatus.ACCEPTED] == 200
 
 
 @pytest.mark.parametrize("sent", [Sent.NOT_SENT, Sent.UNKNOWN])
-async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(stage, sent):
+async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harness, sent):
     meters = RecordingMeters()
-    stage.mailbox.script(sent)
-    event = await stage.event()
-    ada = await stage.register(event)
-    await stage.publish()
-    process = stage.new_process(metrics=meters)
+    harness.mailbox.script(sent)
+    event = await harness.event()
+    ada = await harness.register(event)
+    await harness.publish()
+    process = harness.new_process(metrics=meters)
     await process.run()
-    _, status, attempts, _ = await stage.only_notice(ada)
+    _, status, attempts, _ = await harness.only_notice(ada)
     expected_status = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
     assert (status, attempts) == (expected_status, 1)
-    stage.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
+    harness.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
     await process.dispatch()
-    assert len(stage.mailbox.tries) == 1
-    stage.clock.ms += round(limits.MAIL_RETRY_S[1] * 2 * limits.MAIL_RETRY_JITTER * 1000) + 1
+    assert len(harness.mailbox.tries) == 1
+    harness.clock.ms += round(limits.MAIL_RETRY_S[1] * 2 * limits.MAIL_RETRY_JITTER * 1000) + 1
     await process.dispatch()
-    first, second = stage.mailbox.tries
+    first, second = harness.mailbox.tries
     assert first == second
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
     assert meters.outcomes == [str(sent), "accepted"]
 
 
-async def test_refused_mail_is_not_retried(stage):
-    stage.mailbox.script(Attempt(Sent.REFUSED, "RCPT: 550 5.1.1"))
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+async def test_refused_mail_is_not_retried(harness):
+    harness.mailbox.script(Attempt(Sent.REFUSED, "RCPT: 550 5.1.1"))
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     await process.run()
-    stage.clock.ms += 10**9
+    harness.clock.ms += 10**9
     await process.dispatch()
-    _, status, attempts, detail = await stage.only_notice(ada)
+    _, status, attempts, detail = await harness.only_notice(ada)
     assert (status, attempts, detail) == (NoticeStatus.REFUSED, 1, "RCPT: 550 5.1.1")
 
 
-async def test_notice_is_dead_after_the_last_attempt(stage):
-    stage.mailbox.script(*[Sent.NOT_SENT] * 100)
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+async def test_notice_is_dead_after_the_last_attempt(harness):
+    harness.mailbox.script(*[Sent.NOT_SENT] * 100)
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     with captured() as lines:
         await process.run()
         for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
-            stage.clock.ms += 2 * round(max(limits.MAIL_RETRY_S) * 1000)
+            harness.clock.ms += 2 * round(max(limits.MAIL_RETRY_S) * 1000)
             await process.dispatch()
-    _, status, attempts, detail = await stage.only_notice(ada)
+    _, status, attempts, detail = await harness.only_notice(ada)
     assert (status, attempts) == (NoticeStatus.DEAD, limits.MAIL_ATTEMPTS_MAX)
     assert detail.startswith(f"gave up after {limits.MAIL_ATTEMPTS_MAX} attempts")
     assert [line["level"] for line in lines if line.get("status") == "dead"] == ["warning"]
@@ -156,79 +156,79 @@ def test_retry_delays_have_jitter_and_honour_a_capped_retry_after():
     assert delay_ms(7, entropy, retry_after_s=1.0) > 10**7
 
 
-async def test_notice_is_reclaimed_after_its_lease_expires(stage):
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    await stage.new_process().plan()
-    await stage.notices.claim(stage.clock.ms, 10, 60_000)
-    process = stage.new_process()
+async def test_notice_is_reclaimed_after_its_lease_expires(harness):
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    await harness.new_process().plan()
+    await harness.notices.claim(harness.clock.ms, 10, 60_000)
+    process = harness.new_process()
     await process.dispatch()
-    assert stage.mails() == []
-    stage.clock.ms += 60_000
+    assert harness.mails() == []
+    harness.clock.ms += 60_000
     await process.dispatch()
-    assert len(stage.mails()) == 1
-    assert (await stage.only_notice(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
+    assert len(harness.mails()) == 1
+    assert (await harness.only_notice(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
 
 
-async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    await stage.new_process().plan()
+async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(harness):
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    await harness.new_process().plan()
     for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
-        await stage.notices.claim(stage.clock.ms, 10, 1)
-        stage.clock.ms += 1
-    await stage.new_process().dispatch()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.DEAD
-    assert stage.mails() == []
+        await harness.notices.claim(harness.clock.ms, 10, 1)
+        harness.clock.ms += 1
+    await harness.new_process().dispatch()
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.DEAD
+    assert harness.mails() == []
 
 
-async def test_notice_to_an_erased_person_is_suppressed(stage):
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+async def test_notice_to_an_erased_person_is_suppressed(harness):
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
-    await stage.vault.destroy([ada.box.key_id])
+    await harness.vault.destroy([ada.box.key_id])
     await process.dispatch()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
-    assert stage.mails() == []
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
+    assert harness.mails() == []
 
 
-async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(stage):
+async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(harness):
     """One mail covers a booking of several dates.
 
     `quiet` and `listed` mark a date that this mail already lists.
     """
-    ada = await stage.register(await stage.event(), quiet=True, listed=True)
-    await stage.publish()
-    process = stage.new_process()
+    ada = await harness.register(await harness.event(), quiet=True, listed=True)
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     await process.dispatch()
-    _, status, _, detail = await stage.only_notice(ada)
-    assert (status, detail, stage.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
+    _, status, _, detail = await harness.only_notice(ada)
+    assert (status, detail, harness.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
 
 
-async def test_undecryptable_payload_fails_only_its_own_notice(stage):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
-    bad = await stage.register(event, "Bad")
-    bob = await stage.register(event, "Bob")
-    await stage.publish()
-    process = stage.new_process()
+async def test_undecryptable_payload_fails_only_its_own_notice(harness):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
+    bad = await harness.register(event, "Bad")
+    bob = await harness.register(event, "Bob")
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     bad.box.sealed = b"\x01" + b"garbage" * 9
     await process.dispatch()
-    assert (await stage.only_notice(ada))[1] is (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
-    _, status, _, detail = await stage.only_notice(bad)
+    assert (await harness.only_notice(ada))[1] is (await harness.only_notice(bob))[1] is NoticeStatus.ACCEPTED
+    _, status, _, detail = await harness.only_notice(bad)
     assert status is NoticeStatus.DEAD
     assert "does not open" in detail
 
 
-async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, monkeypatch):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
-    bob = await stage.register(event, "Bob")
-    await stage.publish()
-    process = stage.new_process()
+async def test_rendering_error_fails_only_its_own_notice_and_is_logged(harness, monkeypatch):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
+    bob = await harness.register(event, "Bob")
+    await harness.publish()
+    process = harness.new_process()
     renderer = process.dispatcher.channels.senders["email"].renderer
 
     class FailingRenderer:
@@ -245,91 +245,95 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, mo
     process.dispatcher.channels.senders["email"].renderer = FailingRenderer()
     with captured() as lines:
         await process.run()
-    assert (await stage.only_notice(ada))[1:] == (
+    assert (await harness.only_notice(ada))[1:] == (
         NoticeStatus.DEAD,
         0,
         "no mail can be written: ZeroDivisionError",
     )
-    assert (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
+    assert (await harness.only_notice(bob))[1] is NoticeStatus.ACCEPTED
     assert "rendering_failed" in [line["message"] for line in lines]
 
 
-async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledger(stage):
-    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=200),)))
+async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledger(harness):
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=200),)))
     for number in range(70):
-        registration = await stage.register(event, f"P{number}")
+        registration = await harness.register(event, f"P{number}")
         if number % 3 == 0:
-            await stage.submit(Move(registration.id, registration.seats[0].number, "stu"), event)
-    await stage.publish()
-    planner = stage.new_process()
+            await harness.submit(Move(registration.id, registration.seats[0].number, "stu"), event)
+    await harness.publish()
+    planner = harness.new_process()
     await planner.plan()
-    await stage.new_process().dispatch()
-    from_ledger = {mail.notice: mail.content for mail in stage.mails()}
+    await harness.new_process().dispatch()
+    from_ledger = {mail.notice: mail.content for mail in harness.mails()}
     assert len(from_ledger) == 94  # 70 confirmations and 24 changes of ticket type
     second_harness = await NotificationHarness(
-        ledger=stage.ledger, vault=stage.vault, clock=stage.clock
+        ledger=harness.ledger, vault=harness.vault, clock=harness.clock
     ).begin()
     await second_harness.new_process().run()
     assert {mail.notice: mail.content for mail in second_harness.mails()} == from_ledger
 
 
-async def test_mail_shows_the_events_current_venue(stage):
-    event = await stage.event()
-    await stage.register(event)
-    await stage.submit(ChangeEvent(event_spec(venue=event_spec().title), if_version=2), event)
-    await stage.publish()
-    await stage.new_process().run()
-    assert "18:00\r\nAutumn Conference & Fair" in parse_mail(stage.mails()[0].content).text
+async def test_mail_shows_the_events_current_venue(harness):
+    event = await harness.event()
+    await harness.register(event)
+    await harness.submit(ChangeEvent(event_spec(venue=event_spec().title), if_version=2), event)
+    await harness.publish()
+    await harness.new_process().run()
+    assert "18:00\r\nAutumn Conference & Fair" in parse_mail(harness.mails()[0].content).text
 
 
-async def test_every_registrant_gets_the_event_cancellation_mail(stage):
-    event = await stage.event()
-    await stage.register(event, "Ada", "std", "stu")
-    await stage.register(event, "Bob")
-    process = stage.new_process()
-    await stage.publish()
+async def test_every_registrant_gets_the_event_cancellation_mail(harness):
+    event = await harness.event()
+    await harness.register(event, "Ada", "std", "stu")
+    await harness.register(event, "Bob")
+    process = harness.new_process()
+    await harness.publish()
     await process.run()
-    await stage.submit(CancelEvent(), event)
-    await stage.publish()
+    await harness.submit(CancelEvent(), event)
+    await harness.publish()
     await process.plan()
-    await stage.new_process().dispatch()
-    mails = {mail.recipient: parse_mail(mail.content) for mail in stage.mails()[2:]}
+    await harness.new_process().dispatch()
+    mails = {mail.recipient: parse_mail(mail.content) for mail in harness.mails()[2:]}
     assert set(mails) == {"ada@example.org", "bob@example.org"}
     for parsed in mails.values():
         assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
         assert parsed.method == "CANCEL"
 
 
-async def test_pending_event_mail_is_suppressed_for_a_former_holder(stage):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
-    await stage.submit(ChangeEvent(event_spec(starts_local="2027-10-01T09:00"), if_version=2), event)
-    await stage.publish()
-    await stage.new_process().plan()
-    await stage.transfer(ada, "Bob")
-    await stage.new_process().dispatch()
-    rows = await stage.notices.of_registration(ada.id)
+async def test_pending_event_mail_is_suppressed_for_a_former_holder(harness):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
+    await harness.submit(ChangeEvent(event_spec(starts_local="2027-10-01T09:00"), if_version=2), event)
+    await harness.publish()
+    await harness.new_process().plan()
+    await harness.transfer(ada, "Bob")
+    await harness.new_process().dispatch()
+    rows = await harness.notices.of_registration(ada.id)
     assert [(notice.kind, status) for notice, status, _, _ in rows] == [
         ("confirmed", NoticeStatus.ACCEPTED),
         ("event_changed", NoticeStatus.SUPPRESSED),
     ]
 
 
-async def test_holder_is_notified_of_expiry_or_cancellation_whichever_came_first(stage):
-    event = await stage.event(event_spec(holds=Holds(900)))
-    early = await stage.register(event, "Early")
-    stage.clock.ms += 600_000
-    late = await stage.register(event, "Late")
-    stage.clock.ms += 301_000
-    await stage.submit(ExpireHold(early.id, hold_number=1), event, actor=Actor.SYSTEM)
-    stage.clock.ms += 1_000
-    await stage.submit(CancelEvent(), event)
-    stage.clock.ms += 600_000
-    await stage.submit(ExpireHold(late.id, hold_number=1), event, actor=Actor.SYSTEM)
-    await stage.publish()
-    await stage.new_process().run()
+async def test_holder_is_notified_of_expiry_or_cancellation_whichever_came_first(harness):
+    event = await harness.event(event_spec(holds=Holds(900)))
+    early = await harness.register(event, "Early")
+    harness.clock.ms += 600_000
+    late = await harness.register(event, "Late")
+    harness.clock.ms += 301_000
+    await harness.submit(ExpireHold(early.id, hold_number=1), event, actor=Actor.SYSTEM)
+    harness.clock.ms += 1_000
+    await harness.submit(CancelEvent(), event)
+    harness.clock.ms += 600_000
+    await harness.submit(ExpireHold(late.id, hold_number=1), event, actor=Actor.SYSTEM)
+    await harness.publish()
+    await harness.new_process().run()
     sent_kinds = [
-        [kind for kind, _, status in await stage.notices_of(registration) if status is NoticeStatus.ACCEPTED]
+        [
+            kind
+            for kind, _, status in await harness.notices_of(registration)
+            if status is NoticeStatus.ACCEPTED
+        ]
         for registration in (early, late)
     ]
     assert sent_kinds == [["held", "expired"], ["held", "event_cancelled"]]
@@ -341,42 +345,42 @@ class BlockingMailbox(MemoryMailbox):
     def __init__(self) -> None:
         super().__init__()
         self.begun = asyncio.Event()
-        self.word = asyncio.Event()
+        self.release = asyncio.Event()
 
     async def send(self, mail: Mail) -> Attempt:
         self.begun.set()
-        await self.word.wait()
+        await self.release.wait()
         return await super().send(mail)
 
 
-async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
-    stage.mailbox = BlockingMailbox()
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(harness):
+    harness.mailbox = BlockingMailbox()
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     await process.dispatcher.step()
-    await stage.mailbox.begun.wait()
-    notice, *_ = await stage.only_notice(ada)
+    await harness.mailbox.begun.wait()
+    notice, *_ = await harness.only_notice(ada)
     forgetting = asyncio.create_task(process.dispatcher.forget([notice.id]))
     await asyncio.sleep(0)
     assert not forgetting.done()
-    stage.mailbox.word.set()
+    harness.mailbox.release.set()
     await forgetting
-    assert stage.mailbox.sent == {}
+    assert harness.mailbox.sent == {}
 
 
-async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(stage, monkeypatch):
+async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(harness, monkeypatch):
     """The erasure arrives during the first read of the encryption key.
 
     The second read shows the new rendering.
     """
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
-    notice, *_ = await stage.only_notice(ada)
-    original_keys, reads = stage.vault.keys, list[int]()
+    notice, *_ = await harness.only_notice(ada)
+    original_keys, reads = harness.vault.keys, list[int]()
 
     async def keys(key_ids):
         loaded_keys = await original_keys(key_ids)
@@ -385,39 +389,39 @@ async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(st
             await process.dispatcher.forget([], [notice.id])
         return loaded_keys
 
-    monkeypatch.setattr(stage.vault, "keys", keys)
+    monkeypatch.setattr(harness.vault, "keys", keys)
     await process.dispatch()
     assert reads == [1, 1]
-    assert [mail.notice for mail in stage.mails()] == [notice.id]
+    assert [mail.notice for mail in harness.mails()] == [notice.id]
 
 
-async def test_stop_waits_for_the_in_flight_mail(stage):
-    stage.mailbox = BlockingMailbox()
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+async def test_stop_waits_for_the_in_flight_mail(harness):
+    harness.mailbox = BlockingMailbox()
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     task = asyncio.create_task(process.dispatcher.run())
-    await stage.mailbox.begun.wait()
+    await harness.mailbox.begun.wait()
     process.dispatcher.stop()
     await asyncio.sleep(0)
-    stage.mailbox.word.set()
+    harness.mailbox.release.set()
     await asyncio.wait_for(task, 5)
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(stage, monkeypatch):
+async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(harness, monkeypatch):
     monkeypatch.setattr("veltrix.domain.limits.DRAIN_MAX_S", 0.01)
-    stage.mailbox = BlockingMailbox()
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    process = stage.new_process()
+    harness.mailbox = BlockingMailbox()
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     task = asyncio.create_task(process.dispatcher.run())
-    await stage.mailbox.begun.wait()
+    await harness.mailbox.begun.wait()
     process.dispatcher.stop()
     await asyncio.wait_for(task, 5)
-    _, status, _, detail = await stage.only_notice(ada)
+    _, status, _, detail = await harness.only_notice(ada)
     assert (status, detail) == (NoticeStatus.UNKNOWN, "stopped while it was being sent")
 
 
@@ -428,13 +432,13 @@ class RaisingMailbox(MemoryMailbox):
         raise RuntimeError("defect")
 
 
-async def test_a_channel_that_raises_leaves_the_outcome_unknown(stage):
-    stage.mailbox = RaisingMailbox()
-    ada = await stage.register(await stage.event())
-    await stage.publish()
+async def test_a_channel_that_raises_leaves_the_outcome_unknown(harness):
+    harness.mailbox = RaisingMailbox()
+    ada = await harness.register(await harness.event())
+    await harness.publish()
     with captured() as lines:
-        await stage.new_process().run()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.UNKNOWN
+        await harness.new_process().run()
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.UNKNOWN
     assert "channel_failed" in [line["message"] for line in lines]
 
 
@@ -466,28 +470,28 @@ async def test_result_survives_a_store_failure_without_resending():
     assert len(harness.mailbox.tries) == 1
 
 
-async def test_missing_registration_or_unknown_kind_does_not_block_other_notices(stage, monkeypatch):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
-    bob = await stage.register(event, "Bob")
-    await stage.submit(CancelEvent(), event)
-    await stage.publish()
-    await stage.new_process().plan()
-    known = (await stage.notices.of_registration(bob.id))[0][0]
+async def test_missing_registration_or_unknown_kind_does_not_block_other_notices(harness, monkeypatch):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
+    bob = await harness.register(event, "Bob")
+    await harness.submit(CancelEvent(), event)
+    await harness.publish()
+    await harness.new_process().plan()
+    known = (await harness.notices.of_registration(bob.id))[0][0]
     unknown_kind = replace(known, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
-    position = stage.facts[-1].seq
-    await stage.notices.record(0, position, position, Planned([unknown_kind]))
-    read_registration = stage.ledger.registration
+    position = harness.facts[-1].seq
+    await harness.notices.record(0, position, position, Planned([unknown_kind]))
+    read_registration = harness.ledger.registration
 
     async def without_ada(registration_id):
         return None if registration_id == ada.id else await read_registration(registration_id)
 
-    monkeypatch.setattr(stage.ledger, "registration", without_ada)
-    await stage.new_process().dispatch()
+    monkeypatch.setattr(harness.ledger, "registration", without_ada)
+    await harness.new_process().dispatch()
     statuses = [
         (notice.kind, status, detail)
         for registrant in (ada, bob)
-        for notice, status, _, detail in await stage.notices.of_registration(registrant.id)
+        for notice, status, _, detail in await harness.notices.of_registration(registrant.id)
     ]
     assert statuses == [
         ("confirmed", NoticeStatus.ACCEPTED, ""),
@@ -498,122 +502,122 @@ async def test_missing_registration_or_unknown_kind_does_not_block_other_notices
     ]
 
 
-async def test_in_flight_limit_also_limits_claims(stage):
-    stage.mailbox = BlockingMailbox()
-    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=100),)))
+async def test_in_flight_limit_also_limits_claims(harness):
+    harness.mailbox = BlockingMailbox()
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=100),)))
     for number in range(50):
-        await stage.register(event, f"P{number}")
-    await stage.publish()
-    process = stage.new_process()
+        await harness.register(event, f"P{number}")
+    await harness.publish()
+    process = harness.new_process()
     process.dispatcher.in_flight = 4
     await process.plan()
     while await process.dispatcher.step():
         pass
-    assert (await stage.notices.counts())[NoticeStatus.ATTEMPTING] == 4
-    stage.mailbox.word.set()
+    assert (await harness.notices.counts())[NoticeStatus.ATTEMPTING] == 4
+    harness.mailbox.release.set()
     await process.dispatch()
-    assert len(stage.mails()) == 50
+    assert len(harness.mails()) == 50
 
 
-async def test_notices_are_requeued_during_a_ledger_outage(stage, monkeypatch):
-    event = await stage.event()
-    ada = await stage.register(event)
-    await stage.publish()
-    await stage.new_process().plan()
-    process = stage.new_process()
+async def test_notices_are_requeued_during_a_ledger_outage(harness, monkeypatch):
+    event = await harness.event()
+    ada = await harness.register(event)
+    await harness.publish()
+    await harness.new_process().plan()
+    process = harness.new_process()
     is_down = True
-    read_facts = stage.ledger.facts
+    read_facts = harness.ledger.facts
 
     async def flaky_facts(partition, after_seq, limit):
         if is_down:
             raise Unavailable("the ledger is away")
         return await read_facts(partition, after_seq, limit)
 
-    monkeypatch.setattr(stage.ledger, "facts", flaky_facts)
+    monkeypatch.setattr(harness.ledger, "facts", flaky_facts)
     with pytest.raises(Unavailable):
         await process.dispatcher.step()
     await process.dispatcher.flush()
-    _, status, _, detail = await stage.only_notice(ada)
+    _, status, _, detail = await harness.only_notice(ada)
     assert (status, detail) == (NoticeStatus.PENDING, "it could not be prepared")
     is_down = False
-    stage.clock.ms += 60_000
+    harness.clock.ms += 60_000
     await process.dispatch()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(stage, monkeypatch):
-    event = await stage.event()
-    ada = await stage.register(event)
-    await stage.publish()
-    await stage.new_process().plan()
-    cut_off = stage.new_process()
+async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(harness, monkeypatch):
+    event = await harness.event()
+    ada = await harness.register(event)
+    await harness.publish()
+    await harness.new_process().plan()
+    cut_off = harness.new_process()
 
     async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
 
     with monkeypatch.context() as patch:
-        patch.setattr(stage.ledger, "facts", unavailable_facts)
+        patch.setattr(harness.ledger, "facts", unavailable_facts)
         for _ in range(20):
             with pytest.raises(Unavailable):
                 await cut_off.dispatcher.step()
             await cut_off.dispatcher.flush()
-            stage.clock.ms += round(limits.NOTICE_APART_MAX_S * 1000)
-    other = stage.new_process()
+            harness.clock.ms += round(limits.NOTICE_APART_MAX_S * 1000)
+    other = harness.new_process()
     await other.dispatch()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, monkeypatch):
+async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(harness, monkeypatch):
     """The process that cannot reach the ledger would always claim first, so it must back off after each
     failure.
     """
-    event = await stage.event()
-    ada = await stage.register(event)
-    await stage.publish()
-    await stage.new_process().plan()
-    cut_off, other = stage.new_process(), stage.new_process()
-    behind = NotificationHarness(clock=ManualClock(stage.clock.ms))
+    event = await harness.event()
+    ada = await harness.register(event)
+    await harness.publish()
+    await harness.new_process().plan()
+    cut_off, other = harness.new_process(), harness.new_process()
+    behind = NotificationHarness(clock=ManualClock(harness.clock.ms))
     other.dispatcher.clock = SharedClock(behind.clock, behind.now_ms)
 
     async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
 
     for _ in range(120):
-        stage.clock.ms += 1_000
-        behind.clock.ms = stage.clock.ms - 10_000
+        harness.clock.ms += 1_000
+        behind.clock.ms = harness.clock.ms - 10_000
         with monkeypatch.context() as patch, suppress(Unavailable):
-            patch.setattr(stage.ledger, "facts", unavailable_facts)
+            patch.setattr(harness.ledger, "facts", unavailable_facts)
             await cut_off.dispatcher.step()
         await cut_off.dispatcher.flush()
         await other.dispatch()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_process_with_a_fast_clock_does_not_steal_leased_notices(stage):
-    await stage.register(await stage.event())
-    await stage.publish()
-    await stage.new_process().plan()
-    assert len(await stage.notices.claim(stage.clock.ms, 10, 60_000)) == 1
-    ahead = stage.new_process()
-    ahead.dispatcher.clock = SharedClock(ManualClock(stage.clock.ms + 120_000), stage.now_ms)
+async def test_process_with_a_fast_clock_does_not_steal_leased_notices(harness):
+    await harness.register(await harness.event())
+    await harness.publish()
+    await harness.new_process().plan()
+    assert len(await harness.notices.claim(harness.clock.ms, 10, 60_000)) == 1
+    ahead = harness.new_process()
+    ahead.dispatcher.clock = SharedClock(ManualClock(harness.clock.ms + 120_000), harness.now_ms)
     await ahead.dispatch()
-    assert stage.mails() == []
-    stage.clock.ms += 60_000
+    assert harness.mails() == []
+    harness.clock.ms += 60_000
     ahead.dispatcher.clock.local_clock.ms += 60_000
     await ahead.dispatch()
-    assert len(stage.mails()) == 1
+    assert len(harness.mails()) == 1
 
 
-async def test_notice_counts_are_reported_once_per_gauge_interval(stage):
+async def test_notice_counts_are_reported_once_per_gauge_interval(harness):
     meters = RecordingMeters()
-    event = await stage.event()
-    await stage.register(event)
-    await stage.publish()
-    process = stage.new_process(metrics=meters)
+    event = await harness.event()
+    await harness.register(event)
+    await harness.publish()
+    process = harness.new_process(metrics=meters)
     await process.run()
-    await stage.register(event, "Bob")
-    await stage.publish()
-    stage.clock.ms += round(limits.NOTICE_GAUGE_S * 1000)
+    await harness.register(event, "Bob")
+    await harness.publish()
+    harness.clock.ms += round(limits.NOTICE_GAUGE_S * 1000)
     await process.run()
     assert len(meters.counts) == 2
     assert meters.counts[-1][0]["accepted"] == 1
@@ -653,12 +657,12 @@ async def dispatch_at_random(data: st.DataObject) -> None:
     }
 
 
-async def test_confirmation_is_sent_before_a_later_cancellation(stage):
-    ada = await stage.register(await stage.event())
-    await stage.submit(Cancel(ada.id), ada.event)
-    await stage.publish()
-    await stage.new_process().run()
-    subjects = [parse_mail(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
+async def test_confirmation_is_sent_before_a_later_cancellation(harness):
+    ada = await harness.register(await harness.event())
+    await harness.submit(Cancel(ada.id), ada.event)
+    await harness.publish()
+    await harness.new_process().run()
+    subjects = [parse_mail(mail.content).message["subject"].partition(":")[0] for mail in harness.mails()]
     assert subjects == ["You are registered", "Order cancelled"]
 
 
@@ -676,25 +680,25 @@ class GatedMailbox(MemoryMailbox):
         return await super().send(mail)
 
 
-async def test_clock_jump_does_not_resend_an_in_flight_mail(stage):
+async def test_clock_jump_does_not_resend_an_in_flight_mail(harness):
     """After a machine wakes from sleep, its own leases appear expired.
 
     The running send must count for the new claim.
     """
-    stage.mailbox = mailbox = GatedMailbox()
-    await stage.register(await stage.event(), "Jo")
-    await stage.publish()
-    process = stage.new_process()
+    harness.mailbox = mailbox = GatedMailbox()
+    await harness.register(await harness.event(), "Jo")
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     await process.dispatcher.step()
     await asyncio.sleep(0)
-    stage.clock.ms += 120_000
+    harness.clock.ms += 120_000
     await process.dispatcher.step()
     await asyncio.sleep(0)
     mailbox.gate.set()
     await process.dispatch()
     assert mailbox.send_calls == 1
-    counts = await stage.notices.counts()
+    counts = await harness.notices.counts()
     assert {status: count for status, count in counts.items() if count} == {NoticeStatus.ACCEPTED: 1}
 
 
@@ -732,12 +736,12 @@ async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(
         await task
 
 
-async def test_notice_to_a_person_without_an_address_is_suppressed(stage):
+async def test_notice_to_a_person_without_an_address_is_suppressed(harness):
     """People registered at the door may have no address."""
-    guest = await stage.register(await stage.event(), "Guest", email="")
-    await stage.publish()
-    process = stage.new_process()
+    guest = await harness.register(await harness.event(), "Guest", email="")
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
     await process.dispatch()
-    assert (await stage.only_notice(guest))[1] is NoticeStatus.SUPPRESSED
-    assert stage.mails() == []
+    assert (await harness.only_notice(guest))[1] is NoticeStatus.SUPPRESSED
+    assert harness.mails() == []

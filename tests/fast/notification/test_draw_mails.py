@@ -50,8 +50,8 @@ from veltrix.ports.notification.settings import Reason, Suppression
 
 SECRET = "5e" * 32
 DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=protocol.commitment(SECRET, None))
-ONLINE = PaymentTerms(online=OnlinePayment(30))
-TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14))
+PAY_ONLINE = PaymentTerms(online=OnlinePayment(30))
+PAY_BY_TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14))
 
 
 async def create_draw(**changes):
@@ -63,7 +63,7 @@ async def create_draw(**changes):
     return harness, await harness.event(replace(spec, pools=pools))
 
 
-async def enter(harness, event_id, name):
+async def enter_and_verify(harness, event_id, name):
     entry = await harness.register(event_id, name)
     await harness.submit(VerifyEntry(entry.id, entry.person, name), event_id, actor=Actor.REGISTRANT)
     return entry
@@ -106,7 +106,7 @@ async def test_an_unverified_address_gets_only_the_request_to_confirm():
 async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_one_is_notified():
     """Ada's verified address is corrected to Bo's, and then to Cy's, who becomes the entry's third holder."""
     harness, event_id = await create_draw()
-    entry = await enter(harness, event_id, "Ada")
+    entry = await enter_and_verify(harness, event_id, "Ada")
     await new_mails(harness)
     for name in "Bo", "Cy":
         encrypted_person = await harness.encrypt_person(event_id, Person(name, address_of(name)))
@@ -125,21 +125,22 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
 
 
 async def test_the_receipt_has_entry_id_and_commitment():
-    harness, event_id = await create_draw(payment=TRANSFER)
-    entry_id = protocol.entry_id((await enter(harness, event_id, "Ada")).id)
+    harness, event_id = await create_draw(payment=PAY_BY_TRANSFER)
+    entry_id = protocol.entry_id((await enter_and_verify(harness, event_id, "Ada")).id)
     _, receipt = await new_mails(harness)
     assert all(part in receipt for part in (entry_id, protocol.short_entry(entry_id), DRAW.commitment))
     assert "DE02" not in receipt and "To pay" not in receipt
 
 
 @pytest.mark.parametrize(
-    ("payment", "expected_text"), [(None, "Ticket code"), (ONLINE, "Please pay"), (TRANSFER, "DE02")]
+    ("payment", "expected_text"),
+    [(None, "Ticket code"), (PAY_ONLINE, "Please pay"), (PAY_BY_TRANSFER, "DE02")],
 )
 async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, expected_text):
     harness, event_id = await create_draw(payment=payment)
     other_event = await harness.event(event_spec(slug="other"))
     for name in ("Ada", "Bob", "Cy"):
-        await enter(harness, event_id, name)
+        await enter_and_verify(harness, event_id, name)
     await new_mails(harness)
     await run_draw(harness, event_id)
     await harness.register(other_event, "Eve")
@@ -156,7 +157,7 @@ async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, 
 async def test_delayed_waitlist_result_is_dropped_after_a_promotion():
     harness, event_id = await create_draw()
     for name in ("Ada", "Bob"):
-        await enter(harness, event_id, name)
+        await enter_and_verify(harness, event_id, name)
     await new_mails(harness)
     winner, _ = await run_draw(harness, event_id)
     await harness.submit(Cancel(winner.id), event_id)
@@ -177,7 +178,7 @@ async def test_late_entry_is_told_that_it_comes_after_the_draw():
 
 async def test_entrant_gets_one_mail_per_relevant_change():
     harness, event_id = await create_draw()
-    ada = await enter(harness, event_id, "Ada")
+    ada = await enter_and_verify(harness, event_id, "Ada")
     await new_mails(harness)
     await change_event(harness, event_id, draw=replace(DRAW, payment_days=5))
     assert await new_mails(harness) == []
@@ -193,8 +194,8 @@ async def test_entrant_gets_one_mail_per_relevant_change():
 
 
 async def test_cancellation_mail_to_entrants_mentions_no_refund():
-    harness, event_id = await create_draw(payment=ONLINE)
-    await enter(harness, event_id, "Ada")
+    harness, event_id = await create_draw(payment=PAY_ONLINE)
+    await enter_and_verify(harness, event_id, "Ada")
     await new_mails(harness)
     await harness.submit(CancelEvent(), event_id)
     [cancelled] = await new_mails(harness)
@@ -213,7 +214,7 @@ async def test_results_say_that_the_beacon_was_given_up():
     commitment = protocol.commitment(SECRET, protocol.QUICKNET.chain_hash)
     harness, event_id = await create_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
     for name in ("Ada", "Bob"):
-        await enter(harness, event_id, name)
+        await enter_and_verify(harness, event_id, name)
     harness.clock.ms = DRAW.closes_ms
     await harness.submit(CloseDraw(), event_id, actor=Actor.SYSTEM)
     await harness.register(event_id, "Cy")
@@ -229,8 +230,8 @@ async def test_results_say_that_the_beacon_was_given_up():
 
 
 async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment_details():
-    harness, event_id = await create_draw(payment=TRANSFER, venue=Text("en", {"en": "School"}))
-    await enter(harness, event_id, "Ada")
+    harness, event_id = await create_draw(payment=PAY_BY_TRANSFER, venue=Text("en", {"en": "School"}))
+    await enter_and_verify(harness, event_id, "Ada")
     await run_draw(harness, event_id)
     await new_mails(harness)
     await change_event(harness, event_id, venue=Text("en", {"en": "Church"}))
@@ -242,7 +243,10 @@ async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment
 async def test_verified_entrants_get_mail_despite_a_manual_suppression_but_no_other(reason):
     """An organizer must not be able to hide a removal or a result. Cyd never verifies the address."""
     harness, event_id = await create_draw()
-    removed, _ = await enter(harness, event_id, "Ada"), await enter(harness, event_id, "Bob")
+    removed, _ = (
+        await enter_and_verify(harness, event_id, "Ada"),
+        await enter_and_verify(harness, event_id, "Bob"),
+    )
     earlier, stores = len(await new_mails(harness)), stores_of(harness.notices)
     for name in "Ada", "Bob", "Cyd":
         address = AddressHashes.from_secret(SIGNER.secret).of("org_1", address_of(name))

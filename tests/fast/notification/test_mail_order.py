@@ -18,7 +18,7 @@ from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, Sent
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
 
 class GreylistingMailbox(MemoryMailbox):
@@ -73,7 +73,7 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
     ] == [("confirmed", "suppressed"), ("cancelled", "accepted"), ("confirmed", "accepted")]
 
 
-async def direct_mail_before_its_predecessor_is_planned():
+async def plan_direct_mail_before_confirmation():
     """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
     harness, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
     process = harness.new_process(
@@ -81,7 +81,7 @@ async def direct_mail_before_its_predecessor_is_planned():
     )
     registration = await harness.register(await harness.event())
     harness.clock.ms += 1_000
-    thread = Wanted(registration=thread_of(order_of(registration)))
+    thread = NoticeFilter(registration=thread_of(order_of(registration)))
     await actions.add_action(
         AdminAction(AdminActionKind.DIRECT_MAIL, ORGANIZER, harness.clock.ms, thread, NoticeKind.LETTER)
     )
@@ -91,29 +91,29 @@ async def direct_mail_before_its_predecessor_is_planned():
     return harness, process
 
 
-async def is_waiting(harness: NotificationHarness) -> bool:
-    [direct] = await harness.notices.search(Wanted(kind=NoticeKind.LETTER), None, 2)
+async def is_direct_mail_pending(harness: NotificationHarness) -> bool:
+    [direct] = await harness.notices.search(NoticeFilter(kind=NoticeKind.LETTER), None, 2)
     return direct.status is NoticeStatus.PENDING
 
 
 async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
-    harness, process = await direct_mail_before_its_predecessor_is_planned()
+    harness, process = await plan_direct_mail_before_confirmation()
     await process.dispatch()
-    assert await is_waiting(harness)
+    assert await is_direct_mail_pending(harness)
     await harness.publish()
     await process.plan()
     harness.clock.ms += limits.MAIL_ORDER_POLL_MS
     await process.dispatch()
     confirmation, direct = sorted(
-        await harness.notices.search(Wanted(), None, 3), key=lambda delivery: delivery.notice.created_ms
+        await harness.notices.search(NoticeFilter(), None, 3), key=lambda delivery: delivery.notice.created_ms
     )
     assert confirmation.status is NoticeStatus.ACCEPTED and direct.notice.thread
-    assert not await is_waiting(harness)
+    assert not await is_direct_mail_pending(harness)
 
 
 async def test_direct_mail_stops_waiting_if_the_earlier_fact_is_never_planned():
-    harness, process = await direct_mail_before_its_predecessor_is_planned()
+    harness, process = await plan_direct_mail_before_confirmation()
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX + 1):
         harness.clock.ms += limits.MAIL_ORDER_POLL_MS
         await process.dispatch()
-    assert not await is_waiting(harness)
+    assert not await is_direct_mail_pending(harness)

@@ -2,7 +2,7 @@
 
 `notice_data(kind, person, about=order, of=event)` builds a mail's input, and `render_notice` renders and
 parses the mail: `text` is the plain part, and `visible_text` the text of the HTML part. The sample order has
-tickets 17 (€49) and 18 (€19.50); `GUEST_SEAT` is ticket 18 after a transfer to its second holder.
+tickets 17 (€49) and 18 (€19.50); `GUEST_TICKET` is ticket 18 after a transfer to its second holder.
 
 A series is a recurring event, a booking covers several of its dates, and a pass is a ticket for several
 visits.
@@ -24,7 +24,7 @@ from tests.support.notification.harness import HOLDS, NOW_MS, SENDER, SIGNER, TE
 from tests.support.notification.mails import (
     CONFIRMED,
     EVENT,
-    GUEST_SEAT,
+    GUEST_TICKET,
     HELD,
     REGISTRATION,
     SEATS,
@@ -50,9 +50,9 @@ from veltrix.ports.branding import NO_BRANDING, Branding
 
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
-WITH_GUEST = registration(seats=(SEATS[0], GUEST_SEAT))
-LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, 1)}"
-TICKETS = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SEATS]
+ORDER_WITH_GUEST = registration(seats=(SEATS[0], GUEST_TICKET))
+ORDER_LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, 1)}"
+TICKET_CODES = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SEATS]
 
 
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
@@ -71,9 +71,9 @@ def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
         assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", body)
     assert "http" not in parsed.visible_text
     if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # a guest gets no link to the order
-        assert LINK in parsed.text
+        assert ORDER_LINK in parsed.text
         code = f"?code={SIGNER.mail_code(REGISTRATION, 1, 'a' * 32)}" if kind is NoticeKind.UNVERIFIED else ""
-        assert parsed.links[0] == LINK + code
+        assert parsed.links[0] == ORDER_LINK + code
         assert "https://tickets.example/tickets" in parsed.text
         if kind is not NoticeKind.TICKETS:
             assert parsed.links[1:] == ([unsubscribe_url(parsed)] if spec_of(kind).category else [])
@@ -111,7 +111,7 @@ def test_confirmation_embeds_a_qr_code_per_ticket():
     assert [f"<{source.removeprefix('cid:')}>" for source in parsed.images] == list(parsed.pictures)
     assert list(parsed.pictures.values()) == [
         ticket_qr_code("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id, ticket).png()
-        for ticket in TICKETS
+        for ticket in TICKET_CODES
     ]
     assert all(f"{'cd' * 16}@tickets.example>" in content_id for content_id in parsed.pictures)
 
@@ -148,7 +148,7 @@ def test_confirmation_has_tickets_prices_total_and_calendar_invitation():
         for expected in ("Standard", "€49", "Student", "€19.50", "Grace Hopper"):
             assert expected in body
         assert "€68.50" in body
-        assert all(ticket in body for ticket in TICKETS)
+        assert all(ticket in body for ticket in TICKET_CODES)
     assert parsed.method == "REQUEST"
 
 
@@ -222,7 +222,7 @@ async def test_branding_sets_sender_logo_and_links_without_leaking_into_other_ma
     assert render_notice(data, renderer).raw == plain.raw
 
 
-CANCELLED_DATE = {
+CANCELLED_DATE_PHRASES = {
     "en": ("Friday 1 October, 10:00", "The other dates are not affected", "you can switch to another date"),
     "de": (
         "Freitag, 1. Oktober, 10:00 Uhr",
@@ -233,10 +233,10 @@ CANCELLED_DATE = {
 }
 
 
-@pytest.mark.parametrize("language", CANCELLED_DATE)
+@pytest.mark.parametrize("language", CANCELLED_DATE_PHRASES)
 def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(language):
     """Only the contact is offered rebooking, not a guest."""
-    day, other_dates_text, rebooking_text = CANCELLED_DATE[language]
+    day, other_dates_text, rebooking_text = CANCELLED_DATE_PHRASES[language]
     recipient = Person("Ada", "ada@example.org", language)
     mail_event = event(series=OfSeries("srs_1"))
     parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event))
@@ -247,13 +247,13 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
         assert other_dates_text in lead
         assert rebooking_text in lead
     guest = render_notice(
-        notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event, single=True, about=WITH_GUEST)
+        notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event, single=True, about=ORDER_WITH_GUEST)
     )
     assert other_dates_text in " ".join(guest.text.split())
     assert rebooking_text not in " ".join(guest.text.split())
 
 
-@pytest.mark.parametrize("language", CANCELLED_DATE)
+@pytest.mark.parametrize("language", CANCELLED_DATE_PHRASES)
 def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
     """The date moved from 24 September to 1 October.
 
@@ -402,7 +402,7 @@ def test_hold_mail_shows_the_local_deadline_and_asks_for_confirmation():
     for body in (parsed.text, parsed.visible_text.replace("\u00a0", " ")):
         assert "until 15 January, 09:15." in body
         assert "Confirm your order" in body
-        assert TICKETS[0] not in body
+        assert TICKET_CODES[0] not in body
     assert parsed.message["subject"].startswith("Please confirm")
     assert parsed.calendar is None
 
@@ -434,16 +434,16 @@ def test_free_tickets_show_no_price_or_total():
 
 
 def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
-    order = registration(seats=(SEATS[0], GUEST_SEAT))
+    order = registration(seats=(SEATS[0], GUEST_TICKET))
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person, order))
     guest_code = SIGNER.ticket(EVENT, 18, 2)
     for body in (parsed.text, parsed.visible_text):
         assert "passed on" in body
         assert guest_code not in body
-        assert TICKETS[1] not in body
+        assert TICKET_CODES[1] not in body
         assert "Grace Hopper" not in body
-        assert TICKETS[0] in body
+        assert TICKET_CODES[0] in body
 
 
 def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
@@ -465,7 +465,7 @@ def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
     )
     parsed = render_notice(data)
     assert "- Student, €19.50 (cancelled)" in parsed.text
-    assert TICKETS[1] not in parsed.text
+    assert TICKET_CODES[1] not in parsed.text
     assert "Total: €49\r" in parsed.text
 
 
@@ -543,7 +543,7 @@ def test_calendar_entry_has_a_stable_uid_rising_sequence_and_no_secrets():
     assert first["url"] == f"https://tickets.example/e/{EVENT}"
     ical_text = first.to_ical().decode()
     assert "/r/" not in ical_text
-    assert not any(ticket in ical_text for ticket in TICKETS)
+    assert not any(ticket in ical_text for ticket in TICKET_CODES)
 
 
 @given(
@@ -589,7 +589,7 @@ def test_calendar_attachment_is_valid_itip(name, local, kind):
     assert not {"?", "#", "&"} & set(str(entry["attendee"]))
 
 
-HOSTILE = [
+HOSTILE_TEXTS = [
     "\r\nBcc: victim@example.org\r\n\r\nbody",
     '"><script>alert(1)</script>',
     "{{ 7 * 7 }}{% for x in y %}",
@@ -606,7 +606,9 @@ HOSTILE = [
 
 
 @given(
-    name=st.one_of(st.sampled_from(HOSTILE), st.text(st.characters(exclude_categories=["Cs"]), max_size=80)),
+    name=st.one_of(
+        st.sampled_from(HOSTILE_TEXTS), st.text(st.characters(exclude_categories=["Cs"]), max_size=80)
+    ),
     kind=st.sampled_from([NoticeKind.CONFIRMED, NoticeKind.TICKET, NoticeKind.EVENT_CANCELLED]),
 )
 def test_name_cannot_inject_headers_html_or_calendar_properties(name, kind):
@@ -624,14 +626,16 @@ def test_name_cannot_inject_headers_html_or_calendar_properties(name, kind):
 
 
 @given(
-    title=st.one_of(st.sampled_from(HOSTILE), st.text(st.characters(exclude_categories=["Cs"]), max_size=200))
+    title=st.one_of(
+        st.sampled_from(HOSTILE_TEXTS), st.text(st.characters(exclude_categories=["Cs"]), max_size=200)
+    )
 )
 def test_event_title_cannot_inject_headers_html_or_links(title):
     mail_event = event(title=text(title or "x"), venue=text(title or "x"))
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED, of=mail_event))
     assert parsed.message["bcc"] is None
     assert "<script" not in parsed.html
-    assert [link for link in parsed.links if link != title] == [LINK]
+    assert [link for link in parsed.links if link != title] == [ORDER_LINK]
     assert "€49" in parsed.text
 
 
@@ -715,7 +719,7 @@ def test_wallet_link_needs_wallet_support_and_a_valid_ticket():
     offered = {
         kind
         for kind in (NoticeKind.CONFIRMED, NoticeKind.WAITLISTED, NoticeKind.CANCELLED)
-        if LINK + "/wallet" in render_notice(notice_data(kind), wallet_renderer).text
+        if ORDER_LINK + "/wallet" in render_notice(notice_data(kind), wallet_renderer).text
     }
     assert offered == {NoticeKind.CONFIRMED}
     assert "/wallet" in render_notice(notice_data(NoticeKind.CONFIRMED), wallet_renderer).html

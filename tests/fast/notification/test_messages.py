@@ -40,7 +40,7 @@ from veltrix.ports.notification.admin_actions import (
     MessageText,
 )
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.previews import Draft
 from veltrix.ports.notification.settings import Reason, Suppression
 
@@ -54,12 +54,12 @@ class MessageHarness:
     """A helper that queues messages for one event and collects the resulting mails."""
 
     def __init__(self, harness: NotificationHarness, event: str) -> None:
-        self.stage, self.event = harness, event
+        self.notifications, self.event = harness, event
         self.settings = MemoryNotificationSettings()
         notices: Any = harness.notices
-        self.parts = harness.new_process(NotificationStores(self.settings, notices, notices, Any, KEY))
+        self.process = harness.new_process(NotificationStores(self.settings, notices, notices, Any, KEY))
         self.runner = AdminActionRunner(
-            self.settings, notices, self.parts.dispatcher.clock, lambda: None, ("email",), harness.ledger
+            self.settings, notices, self.process.dispatcher.clock, lambda: None, ("email",), harness.ledger
         )
 
     async def create_message(
@@ -69,16 +69,25 @@ class MessageHarness:
         content = msgspec.msgpack.encode(MessageContent(texts, expires_ms))
         payload = encrypt_secret(content, KEY, b"n" * 12, ORGANIZER, AdminActionKind.MESSAGE)
         action = AdminAction(
-            AdminActionKind.MESSAGE, ORGANIZER, self.stage.clock.ms, Wanted(event=self.event), payload=payload
+            AdminActionKind.MESSAGE,
+            ORGANIZER,
+            self.notifications.clock.ms,
+            NoticeFilter(event=self.event),
+            payload=payload,
         )
         return await self.settings.add_action(action)
 
     async def plan(self, message_number: int, people: dict[str, str]) -> None:
         """Plan the message for `people`, which maps names to registration ids."""
-        wanted = Wanted(event=self.event, ids=tuple(people.values()))
+        wanted = NoticeFilter(event=self.event, ids=tuple(people.values()))
         hashes = tuple(map(person_of, people))
         action = AdminAction(
-            AdminActionKind.MESSAGE, ORGANIZER, self.stage.clock.ms, wanted, str(message_number), hashes
+            AdminActionKind.MESSAGE,
+            ORGANIZER,
+            self.notifications.clock.ms,
+            wanted,
+            str(message_number),
+            hashes,
         )
         await self.settings.add_action(action)
         while await self.runner.step():
@@ -86,14 +95,14 @@ class MessageHarness:
 
     async def sent(self) -> dict[str, str]:
         """Send pending mails, and return their texts by recipient."""
-        await self.parts.dispatch()
-        mails = [(mail.recipient, parse_mail(mail.content).text) for mail in self.stage.mails()]
+        await self.process.dispatch()
+        mails = [(mail.recipient, parse_mail(mail.content).text) for mail in self.notifications.mails()]
         assert len(mails) == len(dict(mails)), "nobody gets a message twice"
         return dict(mails)
 
     async def statuses(self, message_number: int) -> dict[NoticeStatus, int]:
         """Return the number of the message's notices in each status."""
-        notices: Any = self.stage.notices
+        notices: Any = self.notifications.notices
         return await notices.statuses(MESSAGE_PARTITION, message_number)
 
 
@@ -104,10 +113,10 @@ async def harness():
 
 
 async def test_each_person_gets_a_message_once_in_their_language(harness):
-    ada = await harness.stage.register(harness.event, "Ada")
-    ada_second = await harness.stage.register(harness.event, "Ada")
-    bob = await harness.stage.register(harness.event, "Bob", locale="de-AT")
-    await harness.stage.register(harness.event, "Eve")
+    ada = await harness.fact_source.register(harness.event, "Ada")
+    ada_second = await harness.fact_source.register(harness.event, "Ada")
+    bob = await harness.fact_source.register(harness.event, "Bob", locale="de-AT")
+    await harness.fact_source.register(harness.event, "Eve")
     message_number = await harness.create_message()
     await harness.plan(message_number, {"Ada": ada.id, "Bob": bob.id})
     await harness.plan(message_number, {"Ada": ada.id, "Bob": bob.id})
@@ -118,17 +127,17 @@ async def test_each_person_gets_a_message_once_in_their_language(harness):
     assert "/r/" in sent[address_of("Ada")]
     assert "Hallo Bob, bitte eine Tasse" in sent[address_of("Bob")]
     assert all("/u/org_1/message/u1" in text for text in sent.values())
-    mail = parse_mail(harness.stage.mails()[-1].content)
+    mail = parse_mail(harness.fact_source.mails()[-1].content)
     assert mail.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
     assert not mail.pictures
     assert await harness.statuses(message_number) == {NoticeStatus.ACCEPTED: 2}
 
 
 async def test_stopped_or_expired_message_is_suppressed(harness):
-    ada = await harness.stage.register(harness.event, "Ada")
+    ada = await harness.fact_source.register(harness.event, "Ada")
     stopped, expired = (
         await harness.create_message(),
-        await harness.create_message(expires_ms=harness.stage.clock.ms),
+        await harness.create_message(expires_ms=harness.fact_source.clock.ms),
     )
     for message_number in (stopped, expired):
         await harness.plan(message_number, {"Ada": ada.id})
@@ -139,7 +148,7 @@ async def test_stopped_or_expired_message_is_suppressed(harness):
 
 
 async def test_unsubscribing_after_planning_suppresses_the_message(harness):
-    ada = await harness.stage.register(harness.event, "Ada")
+    ada = await harness.fact_source.register(harness.event, "Ada")
     message_number = await harness.create_message()
     await harness.plan(message_number, {"Ada": ada.id})
     address = AddressHashes.from_secret(SIGNER.secret).of(ORGANIZER, address_of("Ada"))

@@ -15,11 +15,13 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.notification.mail import mime
-from veltrix.notification.mail.mime import EncodedTemplate, blank, encoded, in_both
+from veltrix.notification.mail.mime import EncodedTemplate, blank, encode_plain_and_html, encoded
 
 ANY_TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=300)
 # Text as organizers and templates write it, with line feeds as the only line separator.
-LINES = st.text(st.characters(exclude_categories=["Cs", "Cc", "Zl", "Zp"], include_characters="\n\t"))
+MULTILINE_TEXT = st.text(
+    st.characters(exclude_categories=["Cs", "Cc", "Zl", "Zp"], include_characters="\n\t")
+)
 
 
 def decoded(quoted: str) -> str:
@@ -27,7 +29,7 @@ def decoded(quoted: str) -> str:
     return quopri.decodestring(quoted.encode("ascii")).decode().replace("\r\n", "\n")
 
 
-@given(before=LINES, value=LINES, after=LINES)
+@given(before=MULTILINE_TEXT, value=MULTILINE_TEXT, after=MULTILINE_TEXT)
 @example(before="ends in space ", value="", after="\nnext")
 @example(before="x" * 75, value="y" * 75, after="z" * 75)
 @example(before="x" * 75 + "x", value="yy", after="zzz")
@@ -45,10 +47,12 @@ def test_filled_template_round_trips_within_the_line_limit(before, value, after)
     assert all("\n" not in line and "\r" not in line for line in lines)
 
 
-@given(value=LINES)
+@given(value=MULTILINE_TEXT)
 def test_values_in_html_are_escaped(value):
-    """`in_both` encodes a value twice: for the plain part and for the HTML part."""
-    text = decoded(EncodedTemplate(f'<a href="{blank("value")}">').fill({"value": in_both(value)[1]}))
+    """`encode_plain_and_html` encodes a value twice: for the plain part and for the HTML part."""
+    text = decoded(
+        EncodedTemplate(f'<a href="{blank("value")}">').fill({"value": encode_plain_and_html(value)[1]})
+    )
     inner = text.removeprefix('<a href="').removesuffix('">')
     assert not set(inner) & set("<>\"'")
 
@@ -60,7 +64,7 @@ def test_template_lists_its_placeholders_and_requires_all_values():
         template.fill({"name": encoded("Ada")})
 
 
-HOSTILE = [
+HOSTILE_NAMES = [
     "\r\nBcc: victim@example.org",
     "Ada\nSubject: x",
     "Ada\x00\x0b\x0c\x85\u2028\u2029Bcc: y",
@@ -84,7 +88,7 @@ def parse_header(rendered: str, name: str = "To") -> email.message.EmailMessage:
     return email.message_from_bytes(raw, policy=email.policy.default)
 
 
-@given(name=st.one_of(st.sampled_from(HOSTILE), ANY_TEXT))
+@given(name=st.one_of(st.sampled_from(HOSTILE_NAMES), ANY_TEXT))
 @example(name="\r\nBcc: victim@example.org")
 def test_display_name_cannot_inject_headers_or_addresses(name):
     rendered = mime.mailbox(name, "ada@example.org")

@@ -58,7 +58,7 @@ ADA, BOB, EVE = (person_of(name) for name in ("Ada", "Bob", "Eve"))
 
 
 @pytest.fixture(params=["memory", "sqlite"])
-async def stage(request, tmp_path):
+async def harness(request, tmp_path):
     """Yield a test environment for each notice store implementation."""
     store = (
         MemoryNotices() if request.param == "memory" else await SqliteNotices.open(tmp_path / "notices.db")
@@ -67,20 +67,20 @@ async def stage(request, tmp_path):
     await store.close()
 
 
-async def test_each_registration_change_except_check_in_gets_one_notice(stage):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada", "std", "std")
-    await stage.submit(Move(ada.id, seat=1, category="stu"), event)
-    payload = await stage.encrypt_person(event, Person("A", "ada@example.org"))
-    await stage.submit(ChangeAnswers(ada.id, ADA, payload, form_version=1), event)
-    await stage.submit(Cancel(ada.id, seat=2), event)
-    await stage.submit(CheckIn(seat=1, holder=1, scan_id="scan-1"), event)
-    await stage.submit(CheckIn(seat=1, holder=1, scan_id="scan-2", undo=True), event)
-    await stage.transfer(ada, "Bob")
-    await stage.submit(Cancel(ada.id), event)
-    await stage.publish()
-    await stage.new_process().plan()
-    assert await stage.kinds_and_recipients(ada) == [
+async def test_each_registration_change_except_check_in_gets_one_notice(harness):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada", "std", "std")
+    await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+    payload = await harness.encrypt_person(event, Person("A", "ada@example.org"))
+    await harness.submit(ChangeAnswers(ada.id, ADA, payload, form_version=1), event)
+    await harness.submit(Cancel(ada.id, seat=2), event)
+    await harness.submit(CheckIn(seat=1, holder=1, scan_id="scan-1"), event)
+    await harness.submit(CheckIn(seat=1, holder=1, scan_id="scan-2", undo=True), event)
+    await harness.transfer(ada, "Bob")
+    await harness.submit(Cancel(ada.id), event)
+    await harness.publish()
+    await harness.new_process().plan()
+    assert await harness.kinds_and_recipients(ada) == [
         ("confirmed", ADA),
         ("moved", ADA),
         ("changed", ADA),
@@ -91,42 +91,46 @@ async def test_each_registration_change_except_check_in_gets_one_notice(stage):
     ]
 
 
-async def test_hold_and_waitlist_changes_get_notices(stage):
-    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=1),), holds=HOLDS))
-    ada = await stage.register(event, "Ada")
-    bob = await stage.register(event, "Bob")
-    eve = await stage.register(event, "Eve")
-    await stage.submit(ExtendHold(ada.id, ttl_s=1800), event)
-    await stage.submit(ReleaseHold(ada.id), event)
-    stage.clock.ms += 900_000
-    await stage.submit(ExpireHold(bob.id, hold_number=1), event)
-    await stage.submit(ConfirmHold(eve.id), event)
-    await stage.publish()
-    await stage.new_process().plan()
-    assert await stage.kinds_and_recipients(ada) == [("held", ADA), ("hold_extended", ADA), ("released", ADA)]
-    assert await stage.kinds_and_recipients(bob) == [
+async def test_hold_and_waitlist_changes_get_notices(harness):
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=1),), holds=HOLDS))
+    ada = await harness.register(event, "Ada")
+    bob = await harness.register(event, "Bob")
+    eve = await harness.register(event, "Eve")
+    await harness.submit(ExtendHold(ada.id, ttl_s=1800), event)
+    await harness.submit(ReleaseHold(ada.id), event)
+    harness.clock.ms += 900_000
+    await harness.submit(ExpireHold(bob.id, hold_number=1), event)
+    await harness.submit(ConfirmHold(eve.id), event)
+    await harness.publish()
+    await harness.new_process().plan()
+    assert await harness.kinds_and_recipients(ada) == [
+        ("held", ADA),
+        ("hold_extended", ADA),
+        ("released", ADA),
+    ]
+    assert await harness.kinds_and_recipients(bob) == [
         ("waitlisted", BOB),
         ("promoted_held", BOB),
         ("expired", BOB),
     ]
-    assert await stage.kinds_and_recipients(eve) == [
+    assert await harness.kinds_and_recipients(eve) == [
         ("waitlisted", EVE),
         ("promoted_held", EVE),
         ("confirmed", EVE),
     ]
 
 
-async def test_later_facts_reach_the_holder_of_a_transferred_ticket(stage):
-    event = await stage.event(event_spec(holds=HOLDS))
-    ada = await stage.register(event, "Ada", "std", "std")
-    await stage.transfer(ada, "Bob", 2)
-    await stage.submit(ConfirmHold(ada.id), event)
-    await stage.publish()
-    await stage.new_process().plan()
-    await stage.submit(Cancel(ada.id, seat=2), event)
-    await stage.publish()
-    await stage.new_process().plan()
-    assert await stage.kinds_and_recipients(ada) == [
+async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness):
+    event = await harness.event(event_spec(holds=HOLDS))
+    ada = await harness.register(event, "Ada", "std", "std")
+    await harness.transfer(ada, "Bob", 2)
+    await harness.submit(ConfirmHold(ada.id), event)
+    await harness.publish()
+    await harness.new_process().plan()
+    await harness.submit(Cancel(ada.id, seat=2), event)
+    await harness.publish()
+    await harness.new_process().plan()
+    assert await harness.kinds_and_recipients(ada) == [
         ("held", ADA),
         ("ticket", BOB),
         ("seat_handed_over", ADA),
@@ -137,159 +141,162 @@ async def test_later_facts_reach_the_holder_of_a_transferred_ticket(stage):
     ]
 
 
-async def test_second_transfer_notifies_the_intermediate_holder(stage):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada", "std", "std")
-    await stage.transfer(ada, "Bob", 2)
-    await stage.transfer(ada, "Eve", 2)
-    await stage.publish()
-    await stage.new_process().plan()
-    assert (await stage.kinds_and_recipients(ada))[3:] == [
+async def test_second_transfer_notifies_the_intermediate_holder(harness):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada", "std", "std")
+    await harness.transfer(ada, "Bob", 2)
+    await harness.transfer(ada, "Eve", 2)
+    await harness.publish()
+    await harness.new_process().plan()
+    assert (await harness.kinds_and_recipients(ada))[3:] == [
         ("ticket", EVE),
         ("seat_handed_over", ADA),
         ("ticket_withdrawn", BOB),
     ]
 
 
-async def test_event_cancellation_notifies_only_active_registrations(stage):
-    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=2),)))
-    ada = await stage.register(event, "Ada", "std")
-    cancelled = await stage.register(event, "Gone", "std")
-    waiting = await stage.register(event, "Eve", "std")
-    await stage.transfer(ada, "Bob", 1)
-    await stage.submit(Cancel(cancelled.id), event)
-    await stage.submit(CancelEvent(), event)
-    await stage.publish()
-    process = stage.new_process()
+async def test_event_cancellation_notifies_only_active_registrations(harness):
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=2),)))
+    ada = await harness.register(event, "Ada", "std")
+    cancelled = await harness.register(event, "Gone", "std")
+    waiting = await harness.register(event, "Eve", "std")
+    await harness.transfer(ada, "Bob", 1)
+    await harness.submit(Cancel(cancelled.id), event)
+    await harness.submit(CancelEvent(), event)
+    await harness.publish()
+    process = harness.new_process()
     await process.plan()
-    assert (await stage.kinds_and_recipients(ada))[-2:] == [
+    assert (await harness.kinds_and_recipients(ada))[-2:] == [
         ("event_cancelled", ADA),
         ("event_cancelled", BOB),
     ]
-    assert (await stage.kinds_and_recipients(waiting))[-1] == ("event_cancelled", EVE)
-    assert (await stage.kinds_and_recipients(cancelled))[-1][0] == "cancelled"
-    assert await stage.notices.jobs(10) == []
+    assert (await harness.kinds_and_recipients(waiting))[-1] == ("event_cancelled", EVE)
+    assert (await harness.kinds_and_recipients(cancelled))[-1][0] == "cancelled"
+    assert await harness.notices.jobs(10) == []
 
 
-async def test_time_change_notifies_existing_registrations_but_a_limit_change_does_not(stage):
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
-    await stage.submit(ChangeEvent(event_spec(seats_per_registration=3), if_version=2), event)
-    stage.clock.ms += 1
-    await stage.submit(
+async def test_time_change_notifies_existing_registrations_but_a_limit_change_does_not(harness):
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
+    await harness.submit(ChangeEvent(event_spec(seats_per_registration=3), if_version=2), event)
+    harness.clock.ms += 1
+    await harness.submit(
         ChangeEvent(event_spec(seats_per_registration=3, starts_local="2027-10-01T09:00"), if_version=3),
         event,
     )
-    stage.clock.ms += 1
-    bob = await stage.register(event, "Bob")
-    await stage.publish()
-    await stage.new_process().plan()
-    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA), ("event_changed", ADA)]
-    assert await stage.kinds_and_recipients(bob) == [("confirmed", BOB)]
+    harness.clock.ms += 1
+    bob = await harness.register(event, "Bob")
+    await harness.publish()
+    await harness.new_process().plan()
+    assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA), ("event_changed", ADA)]
+    assert await harness.kinds_and_recipients(bob) == [("confirmed", BOB)]
 
 
-async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch):
+async def test_interrupted_fan_out_resumes_without_duplicates(harness, monkeypatch):
     monkeypatch.setattr("veltrix.domain.limits.FAN_OUT_PAGE", 2)
-    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=50),)))
-    registrations = [await stage.register(event, f"P{number}") for number in range(7)]
-    await stage.submit(CancelEvent(), event)
-    await stage.publish()
-    first = stage.new_process()
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=50),)))
+    registrations = [await harness.register(event, f"P{number}") for number in range(7)]
+    await harness.submit(CancelEvent(), event)
+    await harness.publish()
+    first = harness.new_process()
     first.planner.sweep()
     while await first.planner.step():
         pass
     await first.fan_outs.step()
-    [job] = await stage.notices.jobs(10)
+    [job] = await harness.notices.jobs(10)
     assert job.after_arrival == registrations[1].arrival
-    await stage.new_process().plan()
+    await harness.new_process().plan()
     for registration in registrations:
-        assert [kind for kind, _ in await stage.kinds_and_recipients(registration)] == [
+        assert [kind for kind, _ in await harness.kinds_and_recipients(registration)] == [
             "confirmed",
             "event_cancelled",
         ]
 
 
-async def test_erasure_suppresses_pending_notices_but_not_later_registrations(stage):
+async def test_erasure_suppresses_pending_notices_but_not_later_registrations(harness):
     """The erasure also deletes Ada's first mail from the mailbox."""
-    event = await stage.event()
-    process = stage.new_process()
-    ada = await stage.register(event, "Ada")
-    bob = await stage.register(event, "Bob")
-    await stage.publish()
+    event = await harness.event()
+    process = harness.new_process()
+    ada = await harness.register(event, "Ada")
+    bob = await harness.register(event, "Bob")
+    await harness.publish()
     await process.run()
-    assert len(stage.mails()) == 2
-    await stage.submit(Move(ada.id, seat=1, category="stu"), event)
-    await stage.submit(ErasePerson(ADA), event)
-    second_registration = await stage.register(event, "Ada")
-    await stage.publish()
+    assert len(harness.mails()) == 2
+    await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+    await harness.submit(ErasePerson(ADA), event)
+    second_registration = await harness.register(event, "Ada")
+    await harness.publish()
     await process.run()
-    assert await stage.notices_of(ada) == [
+    assert await harness.notices_of(ada) == [
         ("confirmed", ADA, NoticeStatus.ACCEPTED),
         ("moved", ADA, NoticeStatus.SUPPRESSED),
     ]
-    assert await stage.notices_of(bob) == [("confirmed", BOB, NoticeStatus.ACCEPTED)]
-    assert await stage.notices_of(second_registration) == [("confirmed", ADA, NoticeStatus.ACCEPTED)]
-    assert sorted(mail.recipient for mail in stage.mails()) == ["ada@example.org", "bob@example.org"]
+    assert await harness.notices_of(bob) == [("confirmed", BOB, NoticeStatus.ACCEPTED)]
+    assert await harness.notices_of(second_registration) == [("confirmed", ADA, NoticeStatus.ACCEPTED)]
+    assert sorted(mail.recipient for mail in harness.mails()) == ["ada@example.org", "bob@example.org"]
 
 
-async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_ones(stage):
+async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_ones(harness):
     """Erasing Gina re-encrypts the order without her name, assigns the old key to her, and destroys that
     key.
     """
-    event = await stage.event()
-    await stage.submit(AdoptRules(NEWEST_RULES))
-    ada = await stage.register(event, "Ada", "std", "std", attendees=attendees(None, "Gina"))
-    await stage.publish()
-    process = stage.new_process()
+    event = await harness.event()
+    await harness.submit(AdoptRules(NEWEST_RULES))
+    ada = await harness.register(event, "Ada", "std", "std", attendees=attendees(None, "Gina"))
+    await harness.publish()
+    process = harness.new_process()
     await process.run()
-    [confirmed] = stage.mails()
+    [confirmed] = harness.mails()
     assert b"Gina" in confirmed.content
-    await stage.submit(Move(ada.id, seat=1, category="stu"), event)
-    await stage.publish()
+    await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+    await harness.publish()
     await process.plan()
-    remaining_payload = await stage.encrypt_person(event, Person("Ada", address_of("Ada")))
-    await stage.submit(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
-    await stage.submit(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
-    await stage.submit(ErasePerson(person_of("Gina")), event)
-    await stage.vault.destroy([ada.box.key_id])
-    await stage.publish()
+    remaining_payload = await harness.encrypt_person(event, Person("Ada", address_of("Ada")))
+    await harness.submit(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
+    await harness.submit(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
+    await harness.submit(ErasePerson(person_of("Gina")), event)
+    await harness.vault.destroy([ada.box.key_id])
+    await harness.publish()
     await process.plan()
-    assert stage.mails() == []
+    assert harness.mails() == []
     await process.dispatch()
-    [moved] = stage.mails()
+    [moved] = harness.mails()
     assert moved.recipient == address_of("Ada")
     assert b"Gina" not in moved.content
-    assert [kind for kind, _ in await stage.kinds_and_recipients(ada)] == ["confirmed", "moved"]
+    assert [kind for kind, _ in await harness.kinds_and_recipients(ada)] == ["confirmed", "moved"]
 
 
 @pytest.mark.parametrize("is_transferred", [False, True])
-async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(stage, is_transferred):
+async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(harness, is_transferred):
     """Deleting answers replaces everybody's encryption keys.
 
     The mail must not go to a later ticket holder.
     """
-    event = await stage.event()
-    await stage.submit(AdoptRules(NEWEST_RULES))
+    event = await harness.event()
+    await harness.submit(AdoptRules(NEWEST_RULES))
     old, new = [
-        {name: await stage.encrypt_person(event, Person(name, address_of(name))) for name in ("Ada", "Gina")}
+        {
+            name: await harness.encrypt_person(event, Person(name, address_of(name)))
+            for name in ("Ada", "Gina")
+        }
         for _ in range(2)
     ]
     guests = None, Guest(person_of("Gina"), old["Gina"])
-    facts = await stage.submit(
+    facts = await harness.submit(
         Register(ADA, old["Ada"], ("std", "std"), form_version=1, guests=guests), event
     )
-    ada, process = facts[0].fact.registration, stage.new_process()
-    await stage.publish()
+    ada, process = facts[0].fact.registration, harness.new_process()
+    await harness.publish()
     await process.plan()
-    await stage.submit(RemoveAttendee(ada.id, ADA, new["Ada"]), event, actor=Actor.SYSTEM)
-    await stage.submit(
+    await harness.submit(RemoveAttendee(ada.id, ADA, new["Ada"]), event, actor=Actor.SYSTEM)
+    await harness.submit(
         RemoveAttendee(ada.id, person_of("Gina"), new["Gina"], seat=2), event, actor=Actor.SYSTEM
     )
     if is_transferred:
-        await stage.transfer(ada, "Bob", 2)
-    await stage.vault.destroy([payload.key_id for payload in old.values()])
+        await harness.transfer(ada, "Bob", 2)
+    await harness.vault.destroy([payload.key_id for payload in old.values()])
     await process.dispatch()
-    mails = {mail.recipient: mail.content for mail in stage.mails()}
+    mails = {mail.recipient: mail.content for mail in harness.mails()}
     assert address_of("Bob") not in mails
     assert b"Ada" in mails[address_of("Gina")]
     assert b"Gina" in mails[address_of("Ada")]
@@ -311,36 +318,36 @@ class FlakyMailbox:
         await self.mailbox.forget(notices)
 
 
-async def test_planner_does_not_advance_past_an_erasure_until_mails_are_deleted(stage):
-    event = await stage.event()
-    await stage.register(event, "Ada")
-    await stage.publish()
-    await stage.new_process().run()
-    [mail] = stage.mails()
-    mailbox = stage.mailbox
-    stage.mailbox = FlakyMailbox(mailbox)
-    facts = await stage.submit(ErasePerson(ADA), event)
-    await stage.publish()
-    process = stage.new_process()
+async def test_planner_does_not_advance_past_an_erasure_until_mails_are_deleted(harness):
+    event = await harness.event()
+    await harness.register(event, "Ada")
+    await harness.publish()
+    await harness.new_process().run()
+    [mail] = harness.mails()
+    mailbox = harness.mailbox
+    harness.mailbox = FlakyMailbox(mailbox)
+    facts = await harness.submit(ErasePerson(ADA), event)
+    await harness.publish()
+    process = harness.new_process()
     with pytest.raises(Unavailable):
         await process.plan()
-    assert await stage.notices.position(0) == facts[0].seq - 1
+    assert await harness.notices.position(0) == facts[0].seq - 1
     assert mail.notice in mailbox.sent
-    await stage.new_process().plan()
-    assert await stage.notices.position(0) == facts[0].seq
+    await harness.new_process().plan()
+    assert await harness.notices.position(0) == facts[0].seq
     assert mailbox.sent == {}
 
 
-async def test_unpublished_facts_are_not_planned(stage):
+async def test_unpublished_facts_are_not_planned(harness):
     """Before a fact is published, an erased person's keys may still exist."""
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
-    process = stage.new_process()
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
+    process = harness.new_process()
     await process.plan()
-    assert await stage.kinds_and_recipients(ada) == []
-    await stage.publish()
+    assert await harness.kinds_and_recipients(ada) == []
+    await harness.publish()
     await process.plan()
-    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
+    assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
 
 
 async def test_notices_lost_in_a_failover_are_planned_again():
@@ -391,17 +398,17 @@ async def test_ledger_is_read_only_after_a_gap_in_the_feed():
         assert [kind for kind, _ in await harness.kinds_and_recipients(registration)] == ["confirmed"]
 
 
-async def test_running_planner_is_woken_by_the_feed(stage):
-    process = stage.new_process()
+async def test_running_planner_is_woken_by_the_feed(harness):
+    process = harness.new_process()
     running = asyncio.create_task(process.planner.run())
-    event = await stage.event()
-    ada = await stage.register(event, "Ada")
+    event = await harness.event()
+    ada = await harness.register(event, "Ada")
     wait_for_wakeup = asyncio.Event()
     process.planner.wake_dispatcher = wait_for_wakeup.set
     await asyncio.sleep(0)
-    await stage.publish()
+    await harness.publish()
     await asyncio.wait_for(wait_for_wakeup.wait(), 5)
-    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
+    assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
     process.planner.stop()
     await asyncio.wait_for(running, 5)
 
@@ -443,15 +450,15 @@ async def deliver_at_random(data: st.DataObject) -> None:
             process = data.draw(st.sampled_from(planners))
             process.planner.receive(harness.hint(hint))
             if data.draw(st.booleans()):
-                await step(process)
+                await run_planner_step(process)
         if data.draw(st.booleans()):
             planners[data.draw(st.integers(0, 1))] = harness.new_process()
     await harness.publish()
-    await asyncio.gather(*(finish(process) for process in planners))
+    await asyncio.gather(*(run_planner_to_end(process) for process in planners))
     await assert_notices_match_facts(harness)
 
 
-async def step(process) -> None:
+async def run_planner_step(process) -> None:
     """Run one planner step, ignoring `Fenced` if the other planner was faster."""
     try:
         await process.planner.step()
@@ -461,11 +468,11 @@ async def step(process) -> None:
         assert type(error).__name__ == "Fenced"
 
 
-async def finish(process) -> None:
+async def run_planner_to_end(process) -> None:
     """Run a planner until it has processed all published facts."""
     process.planner.sweep()
     for _ in range(50):
-        await step(process)
+        await run_planner_step(process)
 
 
 async def assert_notices_match_facts(harness: NotificationHarness) -> None:

@@ -30,7 +30,7 @@ class CountedNotices(MemoryNotices):
 
 
 @pytest.fixture
-async def stage():
+async def harness():
     return await NotificationHarness(notices=CountedNotices()).begin()
 
 
@@ -48,50 +48,50 @@ async def set_up_two_planners(harness):
     return event, active, standby
 
 
-async def test_fenced_planner_does_not_write_while_the_other_advances(stage):
-    event, active, standby = await set_up_two_planners(stage)
+async def test_fenced_planner_does_not_write_while_the_other_advances(harness):
+    event, active, standby = await set_up_two_planners(harness)
     for name in ("Eve", "Dan", "Kim"):
-        record_calls = stage.notices.record_calls
-        registration = await stage.register(event, name)
-        await stage.publish()
+        record_calls = harness.notices.record_calls
+        registration = await harness.register(event, name)
+        await harness.publish()
         await active.plan()
         await standby.plan()
-        assert stage.notices.record_calls == record_calls + 1
-        assert len(await stage.kinds_and_recipients(registration)) == 1
+        assert harness.notices.record_calls == record_calls + 1
+        assert len(await harness.kinds_and_recipients(registration)) == 1
 
 
-async def test_standby_takes_over_when_the_position_stops_advancing(stage):
+async def test_standby_takes_over_when_the_position_stops_advancing(harness):
     """The standby needs two rounds: one to see the waiting fact, and one to see that nobody has planned
     it.
     """
-    event, _, standby = await set_up_two_planners(stage)
+    event, _, standby = await set_up_two_planners(harness)
     await standby.plan()
-    dan = await stage.register(event, "Dan")
-    await stage.publish()
+    dan = await harness.register(event, "Dan")
+    await harness.publish()
     await standby.plan()
     await standby.plan()
-    assert len(await stage.kinds_and_recipients(dan)) == 1
-    kim = await stage.register(event, "Kim")
-    await stage.publish()
+    assert len(await harness.kinds_and_recipients(dan)) == 1
+    kim = await harness.register(event, "Kim")
+    await harness.publish()
     await standby.plan()
-    assert len(await stage.kinds_and_recipients(kim)) == 1, "the standby now owns the partition"
+    assert len(await harness.kinds_and_recipients(kim)) == 1, "the standby now owns the partition"
 
 
-async def test_standby_does_not_take_over_from_a_lagging_but_advancing_planner(stage):
-    event, active, standby = await set_up_two_planners(stage)
+async def test_standby_does_not_take_over_from_a_lagging_but_advancing_planner(harness):
+    event, active, standby = await set_up_two_planners(harness)
     for name in ("Dan", "Kim", "Lea"):
-        await stage.register(event, name)
-        await stage.publish()
-        record_calls = stage.notices.record_calls
+        await harness.register(event, name)
+        await harness.publish()
+        record_calls = harness.notices.record_calls
         await standby.plan()
-        assert stage.notices.record_calls == record_calls
+        assert harness.notices.record_calls == record_calls
         await active.plan()
 
 
-async def test_standby_ignores_facts_from_the_feed(stage):
-    event, _, standby = await set_up_two_planners(stage)
-    await stage.register(event, "Dan")
-    standby.planner.receive(stage.hint(stage.facts[-1:]))
-    position_reads = stage.notices.position_reads
+async def test_standby_ignores_facts_from_the_feed(harness):
+    event, _, standby = await set_up_two_planners(harness)
+    await harness.register(event, "Dan")
+    standby.planner.receive(harness.hint(harness.facts[-1:]))
+    position_reads = harness.notices.position_reads
     assert not await standby.planner.step()
-    assert stage.notices.position_reads == position_reads
+    assert harness.notices.position_reads == position_reads

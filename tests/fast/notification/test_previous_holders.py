@@ -19,9 +19,9 @@ from tests.support.site.passing_on import ADA, BO, EVENT, link_in, transfer_harn
 from veltrix.invoices.content import title_of
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-BOTH_WAYS = pytest.mark.parametrize("way", ["seat", "all"])
-MAILED_TO_PAYER = "What someone else paid is refunded to them."
-TO_PAYER = "What someone else paid is refunded to them."
+TICKET_OR_WHOLE_ORDER = pytest.mark.parametrize("way", ["seat", "all"])
+PAYER_REFUND_MAIL_TEXT = "What someone else paid is refunded to them."
+PAYER_REFUND_PAGE_TEXT = "What someone else paid is refunded to them."
 
 
 async def buy_and_transfer(harness, way, paid_minor=4000, *, invoice=False):
@@ -39,7 +39,7 @@ async def mail_to_ada(harness, ada_link):
     return mail
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
     async with transfer_harness() as harness:
         _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
@@ -61,7 +61,7 @@ async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
         assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 async def test_the_payer_is_notified_when_all_later_occurrences_are_cancelled(way):
     async with transfer_harness() as harness:
         series, (harness.event, *_) = await create_rebookable_series(harness.platform, **EVENT)
@@ -86,7 +86,7 @@ async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_canc
         assert (await harness.mails()).keys() == {"bo"}
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 async def test_payer_is_told_of_an_undecided_refund_and_holder_that_it_goes_to_the_payer(way):
     """Without refund terms, the organizer decides on the refund."""
     async with transfer_harness(refund_steps=[]) as harness:
@@ -94,11 +94,11 @@ async def test_payer_is_told_of_an_undecided_refund_and_holder_that_it_goes_to_t
         await harness.post(bo_link, "cancel")
         sent = await harness.mails()
         assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
-        assert (MAILED_TO_PAYER in sent["bo"], MAILED_TO_PAYER in sent["ada"]) == (True, False)
-        assert TO_PAYER in await harness.page("bo", bo_link)
+        assert (PAYER_REFUND_MAIL_TEXT in sent["bo"], PAYER_REFUND_MAIL_TEXT in sent["ada"]) == (True, False)
+        assert PAYER_REFUND_PAGE_TEXT in await harness.page("bo", bo_link)
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 async def test_the_payer_is_notified_of_their_later_payment(way):
     async with transfer_harness() as harness:
         registration, link = await harness.register("std")
@@ -107,7 +107,7 @@ async def test_the_payer_is_notified_of_their_later_payment(way):
         assert "We’ve received a payment" in await mail_to_ada(harness, ada_link)
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 async def test_payers_order_page_shows_the_rebooked_date(way):
     async with transfer_harness() as harness:
         _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
@@ -150,9 +150,12 @@ async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
         assert "QR code" not in harness.seen["bo"][-1] + harness.seen["ada"][-1]
         page = await harness.page("ada", ada_link)
         assert ("2031" in page, "ickets" in page) == (False, False), page
-        assert TO_PAYER in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
+        assert (
+            PAYER_REFUND_PAGE_TEXT
+            in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
+        )
         await harness.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": new_idempotency_key()})
-        assert MAILED_TO_PAYER in (await harness.mails())["bo"]
+        assert PAYER_REFUND_MAIL_TEXT in (await harness.mails())["bo"]
 
 
 async def request_my_tickets_mail(platform, person):
@@ -161,7 +164,7 @@ async def request_my_tickets_mail(platform, person):
     return [mail.get_body(("plain",)).get_content() for to, mail in mails(platform) if to == person["email"]]
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 @pytest.mark.parametrize(("paid_minor", "invoice"), [(4000, False), (0, True), (0, False)])
 async def test_my_tickets_mail_lists_a_transferred_order_only_if_paid_or_invoiced(way, paid_minor, invoice):
     async with transfer_harness() as harness:
@@ -170,7 +173,7 @@ async def test_my_tickets_mail_lists_a_transferred_order_only_if_paid_or_invoice
         assert links == ([ada_link] if paid_minor or invoice else [])
 
 
-@BOTH_WAYS
+@TICKET_OR_WHOLE_ORDER
 async def test_my_tickets_mail_lists_the_order_of_an_intermediate_holder_who_paid(way):
     async with transfer_harness() as harness:
         received, _, bo_link = await buy_and_transfer(harness, way, 0)

@@ -179,8 +179,10 @@ def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind,
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
 
-GUEST = Ticket(number=2, category="std", price_minor=0, currency="EUR", box=box("key_guest"), person="guest")
-WORKSHOP = Ticket(
+GUEST_TICKET = Ticket(
+    number=2, category="std", price_minor=0, currency="EUR", box=box("key_guest"), person="guest"
+)
+GUEST_ADDON = Ticket(
     number=3,
     category="workshop",
     price_minor=0,
@@ -209,8 +211,8 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
     order = registration(
         RegistrationStatus.CONFIRMED,
         Ticket(number=1, category="std", price_minor=0, currency="EUR"),
-        GUEST,
-        WORKSHOP,
+        GUEST_TICKET,
+        GUEST_ADDON,
     )
     guest_notices = [
         addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
@@ -221,19 +223,21 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
 @pytest.mark.parametrize("kind", [FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED])
 def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
     status = RegistrationStatus.HELD if kind is FactKind.REGISTRATION_HELD else RegistrationStatus.EXPIRED
-    short_hold = registration(status, Ticket(number=1, category="std", price_minor=0, currency="EUR"), GUEST)
+    short_hold = registration(
+        status, Ticket(number=1, category="std", price_minor=0, currency="EUR"), GUEST_TICKET
+    )
     assert len(notices_for(fact(kind, short_hold))) == 1
     long_hold = replace(short_hold, payment=Payment(PaymentMethod.TRANSFER))
     assert [recipient for _, _, recipient in notices_for(fact(kind, long_hold))] == ["contact", "guest"]
 
 
 def test_expired_addon_notifies_only_the_contact_and_its_attendee():
-    lost = replace(WORKSHOP, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED))
-    other = replace(GUEST, number=4, box=box("key_other"), person="other")
+    lost = replace(GUEST_ADDON, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED))
+    other = replace(GUEST_TICKET, number=4, box=box("key_other"), person="other")
     order = registration(
         RegistrationStatus.CONFIRMED,
         Ticket(number=1, category="std", price_minor=0, currency="EUR"),
-        GUEST,
+        GUEST_TICKET,
         lost,
         other,
     )
@@ -245,7 +249,9 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
 
 def test_guest_changing_their_own_data_is_the_only_one_notified():
     order = registration(
-        RegistrationStatus.CONFIRMED, Ticket(number=1, category="std", price_minor=0, currency="EUR"), GUEST
+        RegistrationStatus.CONFIRMED,
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        GUEST_TICKET,
     )
     assert notices_for(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [
         ("changed", "key_guest", "guest")
@@ -253,7 +259,7 @@ def test_guest_changing_their_own_data_is_the_only_one_notified():
 
 
 def test_contact_and_attendee_in_one_person_get_one_notice():
-    own_ticket = replace(GUEST, person="contact")
+    own_ticket = replace(GUEST_TICKET, person="contact")
     order = registration(RegistrationStatus.CONFIRMED, own_ticket)
     assert notices_for(fact(FactKind.REGISTRATION_CONFIRMED, order)) == [("confirmed", *CONTACT)]
 

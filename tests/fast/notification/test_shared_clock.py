@@ -13,8 +13,8 @@ from veltrix.notification.shared_clock import SharedClock
 from veltrix.ports.errors import Unavailable
 
 MINUTE_MS = 60_000
-FRESH_MS = round(limits.NOTICE_CLOCK_FRESH_S * 1000)
-ANSWER_MS = round(limits.NOTICE_CLOCK_ANSWER_S * 1000)
+SYNC_INTERVAL_MS = round(limits.NOTICE_CLOCK_FRESH_S * 1000)
+ROUND_TRIP_MAX_MS = round(limits.NOTICE_CLOCK_ANSWER_S * 1000)
 
 
 class FakeStore:
@@ -43,7 +43,7 @@ class FakeStore:
 
     async def error_after_sync_ms(self) -> int:
         """Synchronize again, and return the shared clock's offset from the store's clock."""
-        self.local_clock.ms += FRESH_MS
+        self.local_clock.ms += SYNC_INTERVAL_MS
         await self.clock.synchronize()
         return self.clock.now_ms() - self.local_clock.ms - self.ahead_ms
 
@@ -88,13 +88,13 @@ async def test_latency_jitter_does_not_move_the_clock():
 
 async def test_slow_response_raises_unless_it_matches_the_known_offset():
     store = FakeStore(MINUTE_MS)
-    store.latencies_ms = (ANSWER_MS, 1)
+    store.latencies_ms = (ROUND_TRIP_MAX_MS, 1)
     with pytest.raises(Unavailable, match="to say what time it is"):
         await store.clock.synchronize()
     store.latencies_ms = (0, 0)
     await store.clock.synchronize()
     assert store.clock.now_ms() == store.local_clock.ms + MINUTE_MS
-    store.latencies_ms = (ANSWER_MS, 1)
+    store.latencies_ms = (ROUND_TRIP_MAX_MS, 1)
     assert await store.error_after_sync_ms() == 0
     store.ahead_ms *= 2
     with pytest.raises(Unavailable):
@@ -107,7 +107,7 @@ async def test_clock_pauses_instead_of_following_a_small_step_back():
     await store.clock.synchronize()
     before_ms, store.clock.set_back = store.clock.now_ms(), False
     store.ahead_ms = 0
-    assert await store.error_after_sync_ms() == back_ms - FRESH_MS
+    assert await store.error_after_sync_ms() == back_ms - SYNC_INTERVAL_MS
     assert (store.clock.now_ms(), store.clock.set_back) == (before_ms, False)
     store.local_clock.ms += back_ms
     assert store.clock.now_ms() == store.local_clock.ms

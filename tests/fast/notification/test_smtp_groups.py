@@ -18,7 +18,7 @@ from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.ports.notification.channel import Sent
 
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
-BIG = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 400_000
+LARGE_MESSAGE = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 400_000
 """A message of about 31 MB, which does not fit into the socket buffers."""
 
 
@@ -134,7 +134,7 @@ def test_partly_transmitted_message_gives_not_sent(failure, loop_factory):
 
     async def check():
         async with scripted_channel(script, timeout_s=1.0) as channel:
-            attempt = await channel.send(plain_mail(BIG))
+            attempt = await channel.send(plain_mail(LARGE_MESSAGE))
             assert attempt.sent is Sent.NOT_SENT
             assert "before the whole message had left" in attempt.detail
 
@@ -154,7 +154,7 @@ async def test_rejection_during_the_message_gives_refused():
             pass
 
     async with scripted_channel(script) as channel:
-        attempt = await channel.send(plain_mail(BIG))
+        attempt = await channel.send(plain_mail(LARGE_MESSAGE))
         assert (attempt.sent, attempt.detail) == (Sent.REFUSED, "content: 552 5.3.4")
 
 
@@ -234,7 +234,7 @@ async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
 
 
 async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
-    """One send is cancelled while it waits, and another just as `_pass_on` hands it the only connection."""
+    """One send is cancelled while it waits, and another just as it is handed the only connection."""
     begun, release = asyncio.Event(), asyncio.Event()
 
     async def script(reader, writer):
@@ -252,8 +252,8 @@ async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
         waiting, next_in_line, last = (asyncio.create_task(channel.send(plain_mail())) for _ in range(3))
         await asyncio.sleep(0)
         waiting.cancel()
-        pass_on = channel._pass_on
-        monkeypatch.setattr(channel, "_pass_on", lambda: (pass_on(), next_in_line.cancel()))
+        pass_on = channel._release_slot
+        monkeypatch.setattr(channel, "_release_slot", lambda: (pass_on(), next_in_line.cancel()))
         release.set()
         assert await last == await first == ACCEPTED
         assert waiting.cancelled() and next_in_line.cancelled()

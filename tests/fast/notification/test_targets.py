@@ -25,7 +25,7 @@ from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 
 
@@ -40,7 +40,7 @@ async def test_webhook_goes_to_subscribed_endpoints_without_personal_data():
     assert first.secrets == ("whsec_c2VjcmV0",)
     body = msgspec.json.decode(first.body)
     assert body["type"] == "veltrix.registration.confirmed.v1"
-    registration = webhooks.stage.facts[-1].fact.registration
+    registration = webhooks.notifications.facts[-1].fact.registration
     assert registration is not None
     assert body["data"]["registration"]["id"] == registration.id
     for secret in (registration.person, registration.box.key_id, "example.org", "P0"):
@@ -87,7 +87,7 @@ async def test_retry_after_pauses_the_whole_endpoint_up_to_a_cap():
     await webhooks.register(1)
     await webhooks.dispatch()
     [target] = await webhooks.store.targets()
-    assert target.blocked_until_ms - webhooks.stage.clock.ms == limits.THROTTLED_MAX_S * 1000
+    assert target.blocked_until_ms - webhooks.notifications.clock.ms == limits.THROTTLED_MAX_S * 1000
 
 
 async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
@@ -104,15 +104,15 @@ async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
     }
     webhooks.poster.answer = lambda post: OK
     for kind in (AdminActionKind.ENABLE, AdminActionKind.REPLAY):
-        wanted = Wanted(target="ep_1", statuses=frozenset({NoticeStatus.DEAD}))
+        wanted = NoticeFilter(target="ep_1", statuses=frozenset({NoticeStatus.DEAD}))
         await webhooks.notification_settings.add_action(
-            AdminAction(kind, webhooks.organizer, webhooks.stage.clock.ms, wanted, "ep_1")
+            AdminAction(kind, webhooks.organizer, webhooks.notifications.clock.ms, wanted, "ep_1")
         )
     runner = AdminActionRunner(
         webhooks.notification_settings,
         webhooks.store,
-        webhooks.parts.dispatcher.clock,
-        webhooks.parts.dispatcher.wake,
+        webhooks.components.dispatcher.clock,
+        webhooks.components.dispatcher.wake,
     )
     while await runner.step():
         pass
@@ -124,13 +124,13 @@ async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
 async def test_a_ping_goes_to_its_endpoint_alone():
     webhooks = await WebhookHarness.build(lambda post: OK, endpoint(), endpoint("ep_2"))
     await webhooks.notification_settings.add_action(
-        AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.stage.clock.ms, target="ep_2")
+        AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.notifications.clock.ms, target="ep_2")
     )
     runner = AdminActionRunner(
         webhooks.notification_settings,
         webhooks.store,
-        webhooks.parts.dispatcher.clock,
-        webhooks.parts.dispatcher.wake,
+        webhooks.components.dispatcher.clock,
+        webhooks.components.dispatcher.wake,
     )
     assert await runner.step()
     assert not await runner.step()
@@ -146,9 +146,11 @@ async def test_admin_actions_run_after_a_restore_reuses_their_sequence_numbers()
     for notification_settings, pings in ((webhooks.notification_settings, 2), (restored, 1)):
         for _ in range(pings):
             await notification_settings.add_action(
-                AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.stage.clock.ms, target="ep_1")
+                AdminAction(
+                    AdminActionKind.PING, webhooks.organizer, webhooks.notifications.clock.ms, target="ep_1"
+                )
             )
-        dispatcher = webhooks.parts.dispatcher
+        dispatcher = webhooks.components.dispatcher
         runners.append(
             AdminActionRunner(notification_settings, webhooks.store, dispatcher.clock, dispatcher.wake)
         )
@@ -156,7 +158,7 @@ async def test_admin_actions_run_after_a_restore_reuses_their_sequence_numbers()
             pass
     assert (await webhooks.store.progress()).seq == 1
     await restored.add_action(
-        AdminAction(AdminActionKind.UNBOUNCE, webhooks.organizer, webhooks.stage.clock.ms)
+        AdminAction(AdminActionKind.UNBOUNCE, webhooks.organizer, webhooks.notifications.clock.ms)
     )
     assert await runners[-1].step()
     assert (await webhooks.store.progress()).seq == 2
@@ -209,8 +211,8 @@ async def test_a_slow_endpoint_does_not_slow_the_others():
     )
     await webhooks.register(300)
     while len([post for post in webhooks.poster.posts if post.endpoint == "ep_fast"]) < 300:
-        await webhooks.parts.dispatcher.step()
-        await webhooks.parts.dispatcher.flush()
+        await webhooks.components.dispatcher.step()
+        await webhooks.components.dispatcher.flush()
         await asyncio.sleep(0)
     assert len(webhooks.poster.posts) - 300 <= limits.WEBHOOKS_PER_ENDPOINT
     released.set()
@@ -251,7 +253,7 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
     operator.
     """
     webhooks = await WebhookHarness.build(lambda post: OK, endpoint(), hold=hold)
-    dispatcher = webhooks.parts.dispatcher
+    dispatcher = webhooks.components.dispatcher
     dispatcher.in_flight = 4
     await webhooks.register(1)
     notice = replace((await webhooks.hooks())[0].notice, channel="email")
@@ -264,7 +266,7 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
     await webhooks.register(100)
     await dispatcher.step()
     attempting = await webhooks.store.search(
-        Wanted(channel="email", statuses=frozenset({NoticeStatus.ATTEMPTING})), None, 1_000
+        NoticeFilter(channel="email", statuses=frozenset({NoticeStatus.ATTEMPTING})), None, 1_000
     )
     assert len(attempting) == expected_limit
 
@@ -291,9 +293,9 @@ async def test_failure_counts_of_two_workers_are_merged():
 async def test_suppressions_are_checked_by_category_at_send_time():
     webhooks = await WebhookHarness.build(lambda post: OK)
     for name in ("Ada", "Bob", "Cleo"):
-        await webhooks.stage.register(webhooks.event, name)
-    await webhooks.stage.publish()
-    await webhooks.parts.plan()
+        await webhooks.notifications.register(webhooks.event, name)
+    await webhooks.notifications.publish()
+    await webhooks.components.plan()
     hashes = AddressHashes.from_secret(SIGNER.secret)
     ada, bob = (hashes.of(webhooks.organizer, f"{name}@example.org") for name in ("ada", "bob"))
     await webhooks.notification_settings.suppress(
@@ -303,11 +305,13 @@ async def test_suppressions_are_checked_by_category_at_send_time():
         ]
     )
     await webhooks.dispatch()
-    assert sorted(mail.recipient for mail in webhooks.stage.mails()) == [
+    assert sorted(mail.recipient for mail in webhooks.notifications.mails()) == [
         "bob@example.org",
         "cleo@example.org",
     ]
-    [suppressed] = await webhooks.store.search(Wanted(statuses=frozenset({NoticeStatus.SUPPRESSED})), None, 5)
+    [suppressed] = await webhooks.store.search(
+        NoticeFilter(statuses=frozenset({NoticeStatus.SUPPRESSED})), None, 5
+    )
     assert (suppressed.detail, suppressed.attempts) == ("the address is suppressed", 0)
 
 
@@ -316,15 +320,15 @@ async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_
     webhooks = await WebhookHarness.build(lambda post: OK)
     hashes = AddressHashes.from_secret(SIGNER.secret)
     for name, reason in (("ada", Reason.MANUAL), ("bob", Reason.BOUNCE), ("cleo", Reason.COMPLAINT)):
-        await webhooks.stage.register(webhooks.event, name, email=f"{name}@straße.de")
+        await webhooks.notifications.register(webhooks.event, name, email=f"{name}@straße.de")
         old = hashes.of(webhooks.organizer, f"{name}@strasse.de")
         await webhooks.notification_settings.suppress(
             [Suppression(webhooks.organizer, old, "*", reason, created_ms=1)]
         )
-    await webhooks.stage.publish()
-    await webhooks.parts.plan()
+    await webhooks.notifications.publish()
+    await webhooks.components.plan()
     await webhooks.dispatch()
-    recipients = sorted(mail.recipient for mail in webhooks.stage.mails())
+    recipients = sorted(mail.recipient for mail in webhooks.notifications.mails())
     assert recipients == ["bob@xn--strae-oqa.de", "cleo@xn--strae-oqa.de"]
 
 
@@ -332,15 +336,15 @@ async def test_bounce_suppresses_the_next_notice_to_that_address():
     """The three notices are Ada's confirmation, Bob's ticket, and the mail to Ada about the transfer."""
     webhooks = await WebhookHarness.build(lambda post: OK)
     bounced = Attempt(Sent.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True)
-    assert isinstance(webhooks.stage.mailbox, MemoryMailbox)
-    webhooks.stage.mailbox.script(bounced)
-    registration = await webhooks.stage.register(webhooks.event, "Ada")
-    await webhooks.stage.publish()
-    await webhooks.parts.run()
-    await webhooks.stage.transfer(registration, "Bob")
-    await webhooks.stage.publish()
-    await webhooks.parts.run()
-    assert [status for *_, status in await webhooks.stage.notices_of(registration)] == [
+    assert isinstance(webhooks.notifications.mailbox, MemoryMailbox)
+    webhooks.notifications.mailbox.script(bounced)
+    registration = await webhooks.notifications.register(webhooks.event, "Ada")
+    await webhooks.notifications.publish()
+    await webhooks.components.run()
+    await webhooks.notifications.transfer(registration, "Bob")
+    await webhooks.notifications.publish()
+    await webhooks.components.run()
+    assert [status for *_, status in await webhooks.notifications.notices_of(registration)] == [
         "refused",
         "accepted",
         "suppressed",
@@ -369,15 +373,15 @@ async def test_relay_outage_of_days_uses_no_attempts_and_loses_no_mail(monkeypat
         return failure
 
     with monkeypatch.context() as patch:
-        patch.setattr(webhooks.stage.mailbox, "send", failing_send)
+        patch.setattr(webhooks.notifications.mailbox, "send", failing_send)
         await webhooks.register(3)
         minutes = 3 * 24 * 60
         for _ in range(minutes):
             await webhooks.dispatch(60)
     assert minutes / 2 < len(attempted) <= minutes + 2 * limits.BREAKER_FAILURES
     assert [
-        delivery.attempts for delivery in await webhooks.store.search(Wanted(channel="email"), None, 9)
+        delivery.attempts for delivery in await webhooks.store.search(NoticeFilter(channel="email"), None, 9)
     ] == [0] * 3
     await webhooks.dispatch(limits.RELAY_PAUSE_MAX_S)  # the probe
     await webhooks.dispatch(limits.NOTICE_POLL_S)
-    assert len(webhooks.stage.mails()) == 3
+    assert len(webhooks.notifications.mails()) == 3

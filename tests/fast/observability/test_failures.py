@@ -27,7 +27,7 @@ from tests.support.manual_clock import ManualClock
 from tests.support.platform import fast_settings, running_platform
 from tests.support.preflight.kafka import cluster_of
 from tests.support.preflight.kafka import kafka_findings as kafka_judged
-from tests.support.preflight.postgres import FLAWLESS, STANDBY
+from tests.support.preflight.postgres import STANDBY, VALID_PRIMARY
 from tests.support.preflight.postgres import postgres_findings as postgres_judged
 from tests.support.preflight.valid_config import load_valid_config
 from tests.support.processing.harness import ProcessingHarness
@@ -59,7 +59,7 @@ from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 from veltrix.ports.documents import Document
 from veltrix.ports.errors import TermsBehind, Unavailable
 
-EXPECTED = tomllib.loads(Path(__file__).with_name("failures.toml").read_text(encoding="utf-8"))
+EXPECTED_BY_FAILURE = tomllib.loads(Path(__file__).with_name("failures.toml").read_text(encoding="utf-8"))
 STALE_TERMS_ERROR = (
     "etcd was restored or replaced: the ledger has newer terms. Run: veltrix cluster epoch raise --to 2"
 )
@@ -134,7 +134,7 @@ async def broker_shortage_message() -> str:
     """Return the Kafka log's message when only one of three brokers responds."""
 
     class Admin:
-        async def answering(self, _: Any) -> int:
+        async def count_responding(self, _: Any) -> int:
             return 1
 
     log: Any = KafkaLog.__new__(KafkaLog)
@@ -218,7 +218,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "PostgreSQL's primary": Failure(engines={"ledger": Unavailable("refused")}, findings=primary_lost),
         "all of PostgreSQL's standbys": Failure(
             interrupted={0: "PostgreSQL refused: canceling statement due to lock timeout (55P03)"},
-            findings=postgres_judged(replace(FLAWLESS, standbys=())),
+            findings=postgres_judged(replace(VALID_PRIMARY, standbys=())),
         ),
         "the vault's database": Failure(no_keys=True, findings=primary_lost),
         "all of etcd": Failure(
@@ -323,7 +323,7 @@ def failing_probe(error: Exception) -> Callable[[], Any]:
     return probe
 
 
-def page_of(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics], None]) -> Page:
+def metrics_page(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics], None]) -> Page:
     """Return the metrics page that `veltrix top` would fetch from a process."""
     registry = Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
     metrics(registry)
@@ -340,9 +340,9 @@ async def tool_outputs(failure: Failure) -> tuple[int, dict[str, str]]:
     processing.failed.update(failure.stopped)
     processing._problems.update(failure.interrupted)
     pages = [
-        page_of("registration", problems, failure.metrics),
-        page_of("processing", list(processing.diagnose()), lambda _: None),
-        page_of("notification", [], failure.metrics),
+        metrics_page("registration", problems, failure.metrics),
+        metrics_page("processing", list(processing.diagnose()), lambda _: None),
+        metrics_page("notification", [], failure.metrics),
     ]
     pages += (
         [Page("http://gone", at_s=0.0, error="Connection refused")] if failure.process_unreachable else []
@@ -356,9 +356,9 @@ async def tool_outputs(failure: Failure) -> tuple[int, dict[str, str]]:
     }
 
 
-@pytest.mark.parametrize("name", EXPECTED)
+@pytest.mark.parametrize("name", EXPECTED_BY_FAILURE)
 async def test_each_tool_explains_the_failure(name: str, monkeypatch: pytest.MonkeyPatch):
-    expected = EXPECTED[name]
+    expected = EXPECTED_BY_FAILURE[name]
     code, texts = await tool_outputs((await failures(monkeypatch))[name])
     assert code == expected["status"], texts
     for tool, text in texts.items():
@@ -368,4 +368,4 @@ async def test_each_tool_explains_the_failure(name: str, monkeypatch: pytest.Mon
 
 
 async def test_cases_match_the_entries_in_failures_toml(monkeypatch: pytest.MonkeyPatch):
-    assert EXPECTED.keys() == (await failures(monkeypatch)).keys()
+    assert EXPECTED_BY_FAILURE.keys() == (await failures(monkeypatch)).keys()

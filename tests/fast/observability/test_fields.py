@@ -13,7 +13,7 @@ from veltrix.observability.fields import ALWAYS, FIELDS
 from veltrix.observability.masking import is_masked_key
 from veltrix.observability.pipeline import FIRST_KEYS
 
-CALLS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
+LOGGER_METHODS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
 # Arguments of the logging call itself, which do not become fields.
 IGNORED_KEYWORDS = {"exc_info"}
 
@@ -30,7 +30,7 @@ def _fields() -> Iterator[tuple[str, str]]:
             if not isinstance(node, ast.Call) or not node.keywords:
                 continue
             callee = ast.unparse(node.func)
-            is_logger_call = re.fullmatch(rf"(self\.)?_log\.({'|'.join(CALLS)})", callee)
+            is_logger_call = re.fullmatch(rf"(self\.)?_log\.({'|'.join(LOGGER_METHODS)})", callee)
             if is_logger_call or callee in ("write", "bind", "bound") or callee.endswith(".record_failure"):
                 for keyword in node.keywords:
                     if keyword.arg is not None and keyword.arg not in IGNORED_KEYWORDS:

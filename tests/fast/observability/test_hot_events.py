@@ -9,18 +9,18 @@ class FakeClock:
     """A clock that is set by hand."""
 
     def __init__(self) -> None:
-        self.s = 0.0
+        self.now_s = 0.0
 
     def __call__(self) -> float:
-        return self.s
+        return self.now_s
 
 
-def count_accepted(hot: HotEvents, **counts: int) -> HotEvents:
+def count_accepted(ranking: HotEvents, **counts: int) -> HotEvents:
     """Record the given number of accepted commands for each event."""
     for event, count in counts.items():
         for _ in range(count):
-            hot.count(event, "accepted")
-    return hot
+            ranking.count(event, "accepted")
+    return ranking
 
 
 def test_ranking_reports_outcomes_and_rate_per_event():
@@ -29,7 +29,7 @@ def test_ranking_reports_outcomes_and_rate_per_event():
     count_accepted(ranking, a=3, b=5)
     ranking.count("a", "refused")
     ranking.count("a", "duplicate")
-    clock.s = 10.0
+    clock.now_s = 10.0
     assert ranking.top(5) == [
         {"event": "a", "commands": 5, "accepted": 3, "refused": 1, "per_second": 0.5},
         {"event": "b", "commands": 5, "accepted": 5, "refused": 0, "per_second": 0.5},
@@ -42,15 +42,15 @@ def test_idle_event_is_dropped_after_two_windows():
     clock = FakeClock()
     ranking = HotEvents(clock)
     count_accepted(ranking, a=2)
-    clock.s = WINDOW_S
+    clock.now_s = WINDOW_S
     assert [row["event"] for row in ranking.top(5)] == ["a"]
     count_accepted(ranking, b=1)
-    clock.s = 2 * WINDOW_S
+    clock.now_s = 2 * WINDOW_S
     assert [row["event"] for row in ranking.top(5)] == ["b"]
 
 
 def test_many_rare_events_do_not_evict_the_busiest():
-    ranking = count_accepted(HotEvents(FakeClock(), most=100), busiest=500)
+    ranking = count_accepted(HotEvents(FakeClock(), limit=100), busiest=500)
     for number in range(10_000):
         ranking.count(f"once-{number}", "accepted")
     assert len(ranking._current) <= 100

@@ -1,7 +1,7 @@
 """Tests for structured logging: the line format, masking of personal data, and tolerance of bad values and
 streams.
 
-`finished(level, fields)` prepares a line for a renderer, with the standard level numbers (20 info, 30
+`complete_entry(level, fields)` prepares a line for a renderer, with the standard level numbers (20 info, 30
 warning).
 """
 
@@ -179,9 +179,9 @@ def test_an_address_typed_in_full_width_is_masked():
     )
 )
 def test_any_value_renders_as_one_json_line(value):
-    from veltrix.observability.pipeline import finished, json_renderer
+    from veltrix.observability.pipeline import complete_entry, json_renderer
 
-    line = json_renderer()(finished(20, {"service": "x", "message": "y", "value": value}))
+    line = json_renderer()(complete_entry(20, {"service": "x", "message": "y", "value": value}))
     assert "\n" not in line
     assert json.loads(line)["message"] == "y"
 
@@ -242,14 +242,14 @@ def test_captured_lines_are_dictionaries():
 
 
 def test_console_format_is_one_line_with_optional_colours():
-    from veltrix.observability.pipeline import console_renderer, finished
+    from veltrix.observability.pipeline import complete_entry, console_renderer
 
     line = console_renderer(False)(
-        finished(30, {"service": "processing", "message": "fenced", "partition": 1})
+        complete_entry(30, {"service": "processing", "message": "fenced", "partition": 1})
     )
     assert "\x1b" not in line
     assert line[12:].split() == ["[warning", "]", "fenced", "[processing]", "partition=1"]
-    assert "\x1b" in console_renderer(True)(finished(30, {"service": "x", "message": "y"}))
+    assert "\x1b" in console_renderer(True)(complete_entry(30, {"service": "x", "message": "y"}))
 
 
 def test_auto_format_is_json_except_on_a_terminal():

@@ -29,7 +29,7 @@ from veltrix import __version__
 from veltrix.app.process import watch_event_loop
 from veltrix.observability import catalogue, instruments
 from veltrix.observability.catalogue import CATALOGUE, FINE_S, MINUTES_S, Type
-from veltrix.observability.exposition import ByLibrary
+from veltrix.observability.exposition import LibraryCollector
 from veltrix.observability.instruments import histograms, numbers
 from veltrix.observability.merged import MergedPage, Values, values_of
 from veltrix.observability.metrics import Metrics
@@ -159,7 +159,7 @@ def populated_metrics():
 def test_output_matches_prometheus_client(accept, encode, parse):
     metrics = populated_metrics()
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(ByLibrary(metrics._families.values()))
+    registry.register(LibraryCollector(metrics._families.values()))
     expected_families = list(parse(encode(registry).decode()))
     page, _ = metrics.page(accept)
     actual_families = {family.name: family for family in parse(page.decode())}

@@ -40,7 +40,7 @@ from veltrix.ports.documents import Document
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
 
-WEBHOOK = "/payment-notices/stripe/acme"
+WEBHOOK_PATH = "/payment-notices/stripe/acme"
 
 
 @dataclass
@@ -60,7 +60,7 @@ class Shop:
         """Pay the checkout, deliver its webhook and return the response status."""
         assert self.stripe.pay(checkout["url"].rpartition("/")[2])
         _, headers, body = self.stripe.notices.pop()
-        return (await self.platform.public.post(WEBHOOK, headers=headers, content=body)).status_code
+        return (await self.platform.public.post(WEBHOOK_PATH, headers=headers, content=body)).status_code
 
     async def buy_and_refund(self, name):
         registration, checkout = await self.checkout(name)
@@ -79,7 +79,7 @@ class Shop:
         await eventually(is_refunded)
         return checkout["id"]
 
-    def skip(self, seconds):
+    def advance_clock(self, seconds):
         wall_clock.advance(seconds * 1000)
 
     async def value(self, name, **labels):
@@ -129,7 +129,7 @@ async def test_a_healthy_shop_has_no_problems():
         await shop.checkout("Bob")
         guess = json.dumps({"client_reference_id": "pay_" + "0" * 32})
         with captured() as lines:
-            for path in (WEBHOOK, "/payment-notices/stripe/nobody", "/payment-notices/other/acme"):
+            for path in (WEBHOOK_PATH, "/payment-notices/stripe/nobody", "/payment-notices/other/acme"):
                 assert (await shop.platform.public.post(path, content=guess)).status_code == 404
         assert [line for line in lines if line["level"] != "debug"] == []
         await shop.platform.service.base.journal.catch_up()
@@ -140,7 +140,7 @@ async def test_a_healthy_shop_has_no_problems():
         assert await shop.value("provider_requests_total", provider="stripe", outcome="ok") > 3
         assert await shop.value("journal_checks_total", outcome="balanced") >= 2
         assert (await shop.top(), await shop.doctor()) == ([], {})
-        shop.skip(limits.STALLED_AFTER_S + 30)
+        shop.advance_clock(limits.STALLED_AFTER_S + 30)
         await shop.until_value(0, "oldest_due_seconds", kind="payment")
 
 
@@ -160,7 +160,7 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
         assert (await shop.platform.organizer.post(path, json={})).is_success
         shop.metrics.refunds_unresolved({})  # as after a restart
         for age, seconds in (("hour", 0), ("days", 3_600), ("older", 3 * 86_400)):
-            shop.skip(seconds)
+            shop.advance_clock(seconds)
             await shop.until_value(1, "refunds_unresolved", age=age)
         assert await shop.value("refunds_unresolved") == 1
         assert await shop.value("refunds_failed_total") == 2
@@ -178,7 +178,7 @@ async def test_refused_webhooks_are_counted_and_logged_once():
         assert await shop.value("provider_webhooks_total", outcome="refused") == 3
         assert "webhooks of a payment provider were refused" in (await shop.top())[0]
         assert list(await shop.doctor()) == ["refused webhooks of acme"]
-        shop.skip(2 * limits.WEBHOOK_REFUSAL_PERIOD_MS // 1000)
+        shop.advance_clock(2 * limits.WEBHOOK_REFUSAL_PERIOD_MS // 1000)
         assert await shop.value("provider_webhooks_refused_organizers") == 0
 
 
@@ -215,7 +215,7 @@ async def test_provider_outage_is_reported_until_recovery():
         assert await shop.value("provider_requests_total", provider="stripe", outcome="failed") >= 3
         assert (await shop.top())[0].startswith("Stripe does not answer")
         shop.stripe.is_down = False
-        shop.skip(30)
+        shop.advance_clock(30)
         await shop.until_value(0, "provider_failing", provider="stripe")
 
 
@@ -232,14 +232,14 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
             raise Refused(404, {"error": {"code": "resource_missing"}})
 
         shop.stripe.do = raise_not_found
-        shop.skip(600)
+        shop.advance_clock(600)
 
         async def is_stalled():
-            shop.skip(10)
+            shop.advance_clock(10)
             return "stalled work of acme" in await shop.doctor()
 
         await eventually(is_stalled)
-        shop.skip(3 * 86_400)
+        shop.advance_clock(3 * 86_400)
         payments = shop.platform.service.features.online_payments
 
         async def are_done():
@@ -248,7 +248,7 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
             return not any(0 < record.document.due_ms < soon_ms for record in records)
 
         await eventually(are_done)
-        shop.skip(limits.STALLED_AFTER_S + 1)
+        shop.advance_clock(limits.STALLED_AFTER_S + 1)
         assert [await shop.value("oldest_due_seconds", kind=kind) for kind in ("payment", "refund")] == [0, 0]
 
 
@@ -282,7 +282,7 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
         await shop.until_value(1, "jobs_failed_total")
 
         async def doctor_names_the_job():
-            shop.skip(10)
+            shop.advance_clock(10)
             return f"{retried.id} (unavailable)" in str(await shop.doctor())
 
         await eventually(doctor_names_the_job)

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.observability.tracing import Traceparent, make, parse
+from veltrix.observability.tracing import Traceparent, new_trace_context, parse
 
 TRACE = "0af7651916cd43dd8448eb211c80319c"
 SPAN = "b7ad6b7169203331"
@@ -58,7 +58,7 @@ def test_invalid_headers_are_ignored(header):
 
 @given(st.binary(min_size=24, max_size=24), st.booleans())
 def test_generated_header_round_trips(entropy, sampled):
-    traceparent = make(entropy, sampled)
+    traceparent = new_trace_context(entropy, sampled)
     assert parse(traceparent.header) == traceparent
 
 

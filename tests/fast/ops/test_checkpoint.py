@@ -60,7 +60,7 @@ async def test_the_replay_continues_from_the_checkpoint(recorded):
     assert (report.passed, report.before_checkpoint, report.commands) == (True, 40, 20), report
 
 
-def change_a_pool(tables, partition):
+def miscount_taken_seats(tables, partition):
     key, pool = next(iter(tables.pools.items()))
     tables.pools[key] = replace(pool, taken=pool.taken + 1)
 
@@ -68,7 +68,7 @@ def change_a_pool(tables, partition):
 @pytest.mark.parametrize(
     "damage",
     [
-        change_a_pool,
+        miscount_taken_seats,
         lambda tables, partition: tables.seats.popitem(),
         lambda tables, partition: partition.decisions.pop(5),
         lambda tables, partition: partition.facts.pop(1),

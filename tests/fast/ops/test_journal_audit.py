@@ -31,11 +31,13 @@ def paid_sale():
     return sale, registration
 
 
-def half_rebooked():
+def unfinished_rebooking():
     """Return a sale in the middle of a rebooking, and the command that completes the rebooking."""
     sale, old = paid_sale()
     new = sale.partition.registration(sale.register("std"))
-    sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM)
+    sale.submit(
+        LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM
+    )
     handover = sale.partition.registration(old).account.rebooked
     return sale, JoinOccurrence(new.id, new.person, (2,), handover, confirm=True)
 
@@ -85,7 +87,7 @@ async def test_store_that_lags_or_awaits_a_rebuild_passes():
 
 async def test_money_in_transit_is_reported_unless_a_job_is_due_soon():
     """A job that is finished (`due_ms=0`), far in the future or for another event does not count."""
-    (sale, _), documents = half_rebooked(), MemoryDocuments()
+    (sale, _), documents = unfinished_rebooking(), MemoryDocuments()
     job = Document(ORGANIZER, "job", "job_1", b"", created_ms=0, event=sale.event, due_ms=21_000)
     await documents.add(
         [
@@ -102,11 +104,11 @@ async def test_money_in_transit_is_reported_unless_a_job_is_due_soon():
 
 async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
     """The rebooking job has already finished when the audit looks for it."""
-    sale, join = half_rebooked()
+    sale, join = unfinished_rebooking()
 
     class RebookingFinishesOnLookup(MemoryDocuments):
         async def due(self, *arguments):
-            sale.ask(join, actor=Actor.SYSTEM)
+            sale.submit(join, actor=Actor.SYSTEM)
             return []
 
     assert await problems_with(sale, RebookingFinishesOnLookup()) == []

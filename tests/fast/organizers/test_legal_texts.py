@@ -12,7 +12,7 @@ from tests.support.messaging.accounts import mail_account_harness, until
 from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 
-PATH = "/v1/legal-texts"
+LEGAL_TEXTS_PATH = "/v1/legal-texts"
 
 
 async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
@@ -23,13 +23,13 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
             "imprint": {"text": "# Us\n\n**Pottery** <script>x</script>"},
             "terms": {"url": "https://a.example/t"},
         }
-        texts = (await platform.organizer.patch(PATH, json=typed)).json()
+        texts = (await platform.organizer.patch(LEGAL_TEXTS_PATH, json=typed)).json()
         assert texts["imprint"]["url"].endswith("/legal/acme/imprint")
         assert (texts["privacy"], texts["terms"]["url"]) == ({"text": "", "url": ""}, "https://a.example/t")
         branding = (await platform.organizer.get("/v1/branding")).json()
         assert branding["imprint"] == texts["imprint"]["url"]
         await platform.organizer.put("/v1/branding", json={name: branding[name] for name in typed})
-        assert (await platform.organizer.get(PATH)).json() == texts
+        assert (await platform.organizer.get(LEGAL_TEXTS_PATH)).json() == texts
         page = (await platform.public.get("/legal/acme/imprint")).text
         assert "<h2>Us</h2>" in page
         assert ("<b>Pottery</b>" in page, "<script>x" in page) == (True, False)
@@ -37,7 +37,7 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
         await platform.register(event, person())
         await until(harness.files)
         assert "http://house/legal/acme/imprint" in harness.files()[0].get_body(("plain",)).get_content()
-        await platform.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
+        await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"imprint": {"url": "https://a.example/i"}})
         for path in ("acme/imprint", "acme/terms", "acme/logo", "other/imprint"):
             assert (await platform.public.get(f"/legal/{path}")).status_code == 404
 
@@ -45,13 +45,17 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
 async def test_invalid_or_overlong_legal_text_is_refused():
     async with running_platform() as platform:
         longest = "x" * limits.LEGAL_TEXT_MAX_CHARS
-        assert (await platform.organizer.patch(PATH, json={"terms": {"text": longest}})).status_code == 200
+        assert (
+            await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"terms": {"text": longest}})
+        ).status_code == 200
         for invalid in (
             {"text": longest + "x"},
             {"url": "javascript:x"},
             {"text": "x", "url": "https://a.example"},
         ):
-            assert (await platform.organizer.patch(PATH, json={"terms": invalid})).status_code == 422
+            assert (
+                await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"terms": invalid})
+            ).status_code == 422
 
 
 async def test_branding_and_invoice_details_share_contact_and_address():
@@ -87,8 +91,10 @@ async def test_typed_texts_are_refused_while_a_rollback_is_possible(monkeypatch)
     """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
-        typed = await platform.organizer.patch(PATH, json={"imprint": {"text": "Us"}})
+        typed = await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"imprint": {"text": "Us"}})
         assert typed.status_code == 503
         assert (await platform.organizer.get("/v1/branding")).json()["imprint"] == ""
-        linked = await platform.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
+        linked = await platform.organizer.patch(
+            LEGAL_TEXTS_PATH, json={"imprint": {"url": "https://a.example/i"}}
+        )
         assert linked.status_code == 200

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from veltrix.outbound import addresses
 from veltrix.outbound.addresses import AddressPolicy, parse_ip_literal, special_use
 
-PUBLIC = AddressPolicy()
+DEFAULT_POLICY = AddressPolicy()
 NETWORKS = [
     ipaddress.ip_network(text)
     for text, _ in (*addresses._IPV4, *addresses._IPV6, ("2000::/3", ""), ("::ffff:0:0/96", ""))
@@ -45,7 +45,7 @@ def test_addresses_that_ipaddress_considers_special_are_refused(address):
         unmapped.is_reserved, unmapped.is_unspecified,
     )  # fmt: skip
     if any(special):
-        assert PUBLIC.refusal(str(address)) is not None
+        assert DEFAULT_POLICY.refusal(str(address)) is not None
 
 
 @given(near_borders())
@@ -53,7 +53,7 @@ def test_addresses_that_ipaddress_considers_special_are_refused(address):
 @example(ipaddress.ip_address("::ffff:8.8.8.8"))
 def test_global_address_is_refused_only_for_a_known_special_use(address):
     unmapped = getattr(address, "ipv4_mapped", None) or address
-    refusal = PUBLIC.refusal(str(address))
+    refusal = DEFAULT_POLICY.refusal(str(address))
     if unmapped.is_global and refusal is not None:
         known = ("6to4", "multicast", "NAT64", "AS112", "tunnel", "reserved", "protocols", "IPv4-compatible",
                  "documentation", "segment", "discarded", "site-local")  # fmt: skip
@@ -80,12 +80,12 @@ def test_global_address_is_refused_only_for_a_known_special_use(address):
     ],
 )  # fmt: skip
 def test_refusal_names_the_kind_of_special_address(host, word):
-    assert word in (PUBLIC.refusal(host) or "")
+    assert word in (DEFAULT_POLICY.refusal(host) or "")
 
 
 @pytest.mark.parametrize("host", ["8.8.8.8", "93.184.216.34", "2606:4700::1111", "::ffff:8.8.8.8", "1.1.1.1"])
 def test_public_addresses_pass(host):
-    assert PUBLIC.refusal(host) is None
+    assert DEFAULT_POLICY.refusal(host) is None
 
 
 def test_allow_list_admits_only_the_listed_networks():

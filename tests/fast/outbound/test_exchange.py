@@ -148,7 +148,7 @@ class FakeTransport:
         return self.closed
 
 
-PARTS = st.one_of(
+RESPONSE_FRAGMENTS = st.one_of(
     st.binary(max_size=80),
     st.sampled_from(
         [b"HTTP/1.1 200 OK\r\n", b"HTTP/1.1 503 No\r\n", b"retry-after: 7\r\n", b"content-length: 3\r\n",
@@ -158,7 +158,7 @@ PARTS = st.one_of(
 )  # fmt: skip
 
 
-@given(st.lists(PARTS, max_size=12), st.booleans())
+@given(st.lists(RESPONSE_FRAGMENTS, max_size=12), st.booleans())
 def test_arbitrary_bytes_give_a_valid_response_or_raise_no_response(parts, breaks):
 
     async def play() -> None:

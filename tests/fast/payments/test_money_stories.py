@@ -19,7 +19,7 @@ from tests.support.money_stories.story import (
     BOX_OFFICE_SEEDS,
     DAYS_EVERY,
     FIRST_VENUE_SEED,
-    MOVE_IN_EVERY,
+    IMPORT_EVERY,
     PARTIAL_REFUNDS_EVERY,
     play,
 )
@@ -62,7 +62,7 @@ async def fail_cancellations(request, method, path, headers, body):
         *range(FIRST_VENUE_SEED, FIRST_VENUE_SEED + 10),
         *BOOKS_SEEDS[:6],
         *BOX_OFFICE_SEEDS[:5],
-        *range(MOVE_IN_EVERY, 6 * MOVE_IN_EVERY, MOVE_IN_EVERY),
+        *range(IMPORT_EVERY, 6 * IMPORT_EVERY, IMPORT_EVERY),
         *range(PARTIAL_REFUNDS_EVERY, 4 * PARTIAL_REFUNDS_EVERY, PARTIAL_REFUNDS_EVERY),
         *range(DAYS_EVERY, 5 * DAYS_EVERY, DAYS_EVERY),
     ],

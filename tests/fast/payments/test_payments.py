@@ -7,7 +7,7 @@ A ticket costs 2500 cents, and an order by bank transfer is "held" until it is p
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import person, running_platform
 
-GERMAN = """"Umsätze Girokonto";;;;
+GERMAN_STATEMENT = """"Umsätze Girokonto";;;;
 Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 18.12.2026;Ada Löwe;Karte {first};25,00;1.025,00
 18.12.2026;Miete GmbH;Miete Dezember {second};-1.300,00;-275,00
@@ -80,7 +80,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
             await order_by_transfer(platform, event, "Bo", 2),
         )
         broken = bo["payment"]["reference"].lower().replace("-", " ")
-        text = GERMAN.format(
+        text = GERMAN_STATEMENT.format(
             first=ada["payment"]["reference"],
             second=bo["payment"]["reference"],
             broken=f"{broken[:4]} {broken[4:]}",
@@ -103,7 +103,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
         assert "Löwe" not in str(listed), "the payer's name is not stored in the clear"
 
 
-PENDING = "Buchungstag;Verwendungszweck;Betrag;Info\n04.01.2031;{};25,00;{}\n"
+STATEMENT_WITH_STATUS = "Buchungstag;Verwendungszweck;Betrag;Info\n04.01.2031;{};25,00;{}\n"
 
 
 async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows():
@@ -114,10 +114,10 @@ async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows()
         statement = (
             f":60F:C310103EUR0,00\n:61:3101040104C25,NTRFNONREF\n:86:{reference}\n:62F:C310104EUR25,00\n"
         )
-        booked = PENDING.format(reference, "Umsatz gebucht")
+        booked = STATEMENT_WITH_STATUS.format(reference, "Umsatz gebucht")
         results = []
         for file in (
-            PENDING.format(reference, "Umsatz vorgemerkt"),
+            STATEMENT_WITH_STATUS.format(reference, "Umsatz vorgemerkt"),
             booked,
             booked.replace("Umsatz gebucht", "thanks"),
             statement,

@@ -1,6 +1,6 @@
 """Tests that refunds for cancelled tickets and events follow the refund terms shown at purchase.
 
-Tickets cost €25 and are paid through a simulated provider. `STEPS` are terms that refund 50%, and
+Tickets cost €25 and are paid through a simulated provider. `HALF_REFUND_TERMS` are terms that refund 50%, and
 `returning=False` forbids buyers to cancel. `/r/{link}` is the buyer's order page. A negative `due_minor` is
 owed to the buyer.
 """
@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.payments.refund_files import RefundFileClient
 from tests.support.payments.refunds import (
-    STEPS,
+    HALF_REFUND_TERMS,
     buy_online,
     cancel_as_attendee,
     fail_first_refund,
@@ -34,14 +34,14 @@ from tests.support.site.order_page import read, sums
 from veltrix.domain import limits
 from veltrix.organizers.bulk.actions import BulkActions
 
-PRICED = {
+PAY_AT_DOOR_EVENT = {
     "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],
     "payment": {"at_door": True},
 }
 
 
 async def test_cancellation_automatically_refunds_the_advertised_share():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         for step in ("tickets", "details"):
             assert (await platform.public.get(f"/e/{event}?step={step}")).text.count("50% refund until") == 1
         registration, link, payment = await buy_online(platform, provider, event)
@@ -63,7 +63,7 @@ async def test_cancellation_automatically_refunds_the_advertised_share():
 
 
 async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_rest_open():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         await platform.organizer.post(f"/v1/registrations/{registration}/cancel")
         await wait_for_recorded_refund(platform, provider, payment, 1250)
@@ -80,7 +80,7 @@ async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_
 
 async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **STEPS))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **HALF_REFUND_TERMS))
         ada = await refund_client.paid("Ada")
         await refund_client.cancel(ada)
         page = await platform.public.get(f"/r/{platform.service.base.signer.link(ada['id'], 1)}?lang=en")
@@ -88,7 +88,7 @@ async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
 
 
 async def test_order_total_includes_the_cancellation_fee():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, payment = await buy_online(platform, provider, event, "Ada", 2)
         assert "Fee" not in sums((await platform.public.get(f"/r/{link}?lang=en")).text)
         await cancel_as_attendee(platform, link, seat=2)
@@ -99,7 +99,7 @@ async def test_order_total_includes_the_cancellation_fee():
 
 
 async def test_stricter_terms_do_not_apply_to_earlier_buyers():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, payment = await buy_online(platform, provider, event)
         changed = await platform.organizer.patch(
             f"/v1/events/{event}", json={"refund_steps": [], "returning": False}
@@ -112,7 +112,7 @@ async def test_stricter_terms_do_not_apply_to_earlier_buyers():
 
 async def test_page_shows_regular_terms_after_the_full_refund_period_of_a_move():
     """Otherwise buyers would think that all refunds end with that two-week period."""
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, _ = await buy_online(platform, provider, event)
         await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
         page = (await platform.public.get(f"/r/{link}/cancel?lang=en")).text
@@ -146,7 +146,7 @@ async def test_bulk_refund_skips_changed_registrations_only_after_a_preview(monk
     """Cancelling an event corrects invoices while the job runs, which must not prevent any refund."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**PRICED)
+        event = await platform.open_event(**PAY_AT_DOOR_EVENT)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         path = f"/v1/registrations/{registration_id}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 500})
@@ -233,7 +233,7 @@ async def test_payment_for_a_cancelled_event_is_refunded():
 
 async def test_failed_refund_stays_listed_until_returned_in_another_way():
     """The refund must not be resent, even if a webhook arrives before the payment record has the failure."""
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         payments = platform.service.features.online_payments
         submit, disturbed = payments.refunds._submit, []
@@ -268,7 +268,7 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
 @pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False), (True, None)])
 async def test_refund_returned_in_another_way_counts_once(recorded, returned):
     """The organizer may record it, dismiss the problem, or both. Another ticket is still refunded in full."""
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event, "Ada", 2)
         path = f"/v1/registrations/{registration}"
         seats = (await platform.organizer.get(path)).json()["registration"]["seats"]
@@ -296,7 +296,7 @@ async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
 
     With that listener removed, the request itself must schedule the work.
     """
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         records = platform.service.features.online_payments.records
 

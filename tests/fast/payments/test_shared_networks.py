@@ -20,7 +20,7 @@ from tests.support.payments.unpaid import NO_MAIL, SALE, order, post, result
 from veltrix.domain import limits
 
 SIXTY_SEATS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
-SMALL = SALE | {"pools": [{"key": "main", "capacity": 16}], "unpaid_limit": {"mailbox_seats": 4}}
+SIXTEEN_SEATS = SALE | {"pools": [{"key": "main", "capacity": 16}], "unpaid_limit": {"mailbox_seats": 4}}
 TWENTY_SEATS = SALE | {"pools": [{"key": "main", "capacity": 20}]}
 
 
@@ -99,7 +99,7 @@ async def test_invented_addresses_keep_only_the_allowance():
 
 @in_simulated_time
 async def test_the_button_confirms_and_shows_the_account():
-    async with inviting_organizer(**SMALL) as host:
+    async with inviting_organizer(**SIXTEEN_SEATS) as host:
         for name in ("Ada", "Bo"):
             await order(host.platform, host.event, name, payment="transfer")
         (link, code), public = await mailed_link(host, "bo"), host.platform.public
@@ -112,7 +112,7 @@ async def test_the_button_confirms_and_shows_the_account():
 @in_simulated_time
 async def test_an_order_counts_for_the_mailbox_that_confirms_it():
     """Orders under invented addresses cannot be passed on to one real mailbox and confirmed there."""
-    async with inviting_organizer(**SMALL) as host:
+    async with inviting_organizer(**SIXTEEN_SEATS) as host:
         await order(host.platform, host.event, "Real", payment="at_door")
         created = (await order(host.platform, host.event, "Invented", payment="at_door")).json()
         contact = {"contact": {"name": "Real", "email": "real+2@example.org"}}
@@ -148,7 +148,7 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
 async def test_count_of_refused_orders_survives_a_restart():
     """Without a mail server, orders beyond the allowance are refused."""
     async with running_console(NO_MAIL) as (platform, _, sign_in):
-        event, member = await platform.open_event(**SMALL), await sign_in()
+        event, member = await platform.open_event(**SIXTEEN_SEATS), await sign_in()
         for name in ("Ada", "Bo"):
             await order(platform, event, name)
         await platform.stop_processing()
@@ -211,7 +211,7 @@ async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
 @in_simulated_time
 async def test_a_wrong_code_is_pointed_out():
     """Otherwise the page would only ask again to open the link."""
-    async with inviting_organizer(**SMALL) as host:
+    async with inviting_organizer(**SIXTEEN_SEATS) as host:
         responses = [
             await order(host.platform, host.event, name, payment="transfer") for name in ("Ada", "Bo")
         ]

@@ -18,7 +18,7 @@ from veltrix.domain.decider import NEWEST_RULES
 
 BOB = {"name": "Bob", "email": "bob@example.org"}
 PRICES = {"std": 4000, "vip": 7000, "kid": 2000}
-HALF = {"refund_steps": [{"hours": 24, "percent": 50}]}
+HALF_REFUND_TERMS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
 
 async def open_event(platform, **changes):
@@ -32,7 +32,7 @@ async def open_event(platform, **changes):
     return event
 
 
-async def act(platform, ref, action, **body):
+async def post_action(platform, ref, action, **body):
     """Post an action as the organizer, or as the holder if `ref` is a link, and return the registration."""
     client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.post(
@@ -47,7 +47,7 @@ async def create_order(platform, event, seats=1, category="std", *, paid=True):
     body = (await platform.register(event, person("Ada", seats, category, payment="transfer"))).json()
     registration = body["registration"]
     if paid:
-        await act(
+        await post_action(
             platform, registration["id"], "payments", amount_minor=PRICES[category] * seats, reference="Ada's"
         )
     return registration["id"], body["link"]
@@ -78,7 +78,7 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
         ada, _ = await create_order(platform, event, paid=False)
         days = [(local_today() - timedelta(days=ago)).isoformat() for ago in (40, 5)]
         for day in days:
-            await act(platform, ada, "payments", amount_minor=2000, reference="rate", day=day)
+            await post_action(platform, ada, "payments", amount_minor=2000, reference="rate", day=day)
         rows = await items(platform, f"/v1/events/{event}/payments")
         assert [(row["day"], row["amount_minor"]) for row in rows] == [(days[1], 2000), (days[0], 2000)]
         payment = (await read(platform, ada))["payment"]
@@ -88,7 +88,7 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
         too_much = {"amount_minor": -2001, "mistaken": True}
         refused = await platform.organizer.post(f"/v1/registrations/{ada}/payments", json=too_much)
         assert refused.status_code == 422
-        await act(platform, ada, "payments", amount_minor=-2000, mistaken=True)
+        await post_action(platform, ada, "payments", amount_minor=-2000, mistaken=True)
         assert [row["day"] for row in await items(platform, f"/v1/events/{event}/payments")] == days[:1]
         history = await items(platform, f"/v1/registrations/{ada}/history")
         movements = [
@@ -101,7 +101,7 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
     ("terms", "expected"),
     [
         ({"returning": False}, {"total": 7000, "fee": 5000}),
-        (HALF, {"total": 4500, "fee": 2500, "due": -2500, "refund": 2500}),
+        (HALF_REFUND_TERMS, {"total": 4500, "fee": 2500, "due": -2500, "refund": 2500}),
         ({}, {"total": 2000, "due": -5000, "refund": 5000, "undecided": 5000}),
     ],
 )
@@ -109,7 +109,9 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
     """The difference is a fee, is refunded in part, or waits for the organizer."""
     async with running_platform() as platform:
         _, link = await create_order(platform, await open_event(platform, **terms), category="vip")
-        assert amounts(await act(platform, link, "move", seat=1, category="kid")) == expected | {"paid": 7000}
+        assert amounts(await post_action(platform, link, "move", seat=1, category="kid")) == expected | {
+            "paid": 7000
+        }
 
 
 @pytest.mark.parametrize(
@@ -127,7 +129,7 @@ async def test_organizer_keeps_or_refunds_the_price_difference(action, expected,
     async with running_console() as (platform, _, sign_in):
         event = await open_event(platform)
         ada, link = await create_order(platform, event, category="vip")
-        await act(platform, link, "move", seat=1, category="kid")
+        await post_action(platform, link, "move", seat=1, category="kid")
         owner, path = await sign_in(), f"/console/events/{event}/people/{ada}"
         text = await owner.open(path)
         assert "Refund €50, or keep it?" in text
@@ -145,8 +147,8 @@ async def test_a_transferred_ticket_takes_only_its_own_money():
     async with running_platform() as platform:
         event = await open_event(platform)
         ada, link = await create_order(platform, event, 2)
-        await act(platform, ada, "move", seat=1, category="vip")
-        await act(platform, link, "transfer", seat=2, contact=BOB)
+        await post_action(platform, ada, "move", seat=1, category="vip")
+        await post_action(platform, link, "transfer", seat=2, contact=BOB)
         people = await items(platform, f"/v1/events/{event}/registrations")
         assert {row["contact"]["name"]: row["payment"]["due_minor"] for row in people} == {
             "Ada": 3000,
@@ -166,11 +168,11 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
     her.
     """
     async with running_console() as (platform, _, sign_in):
-        event = await open_event(platform, **HALF)
+        event = await open_event(platform, **HALF_REFUND_TERMS)
         ada, link = await create_order(platform, event, 3)
-        await act(platform, link, "cancel", seat=3)
-        await act(platform, ada, "payments", amount_minor=-500, reference="to Ada")
-        await act(platform, link, "transfer", contact=BOB)
+        await post_action(platform, link, "cancel", seat=3)
+        await post_action(platform, ada, "payments", amount_minor=-500, reference="to Ada")
+        await post_action(platform, link, "transfer", contact=BOB)
         bobs_link = platform.service.base.signer.link(ada, 2)
         holder_view = await read(platform, bobs_link)
         assert (amounts(holder_view), holder_view["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
@@ -180,7 +182,10 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
             "total": 10_000, "fee": 2000, "paid": 11_500, "returned": 500, "due": -1500, "refund": 1500,
             "previous_holders": 1500,
         }  # fmt: skip
-        assert amounts(await act(platform, bobs_link, "cancel", seat=2)) == {"total": 4000, "paid": 4000}
+        assert amounts(await post_action(platform, bobs_link, "cancel", seat=2)) == {
+            "total": 4000,
+            "paid": 4000,
+        }
         owner = await sign_in()
         assert "€35 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
 
@@ -211,7 +216,7 @@ async def test_refund_in_progress_cannot_also_be_recorded_manually():
     async with running_console() as (platform, _, sign_in):
         event = await open_event(platform)
         ada, _ = await create_order(platform, event)
-        await act(platform, ada, "payments", amount_minor=500)
+        await post_action(platform, ada, "payments", amount_minor=500)
         history = await items(platform, f"/v1/registrations/{ada}/history")
         await begin_bank_refund(platform, ada, 500)
         assert await items(platform, f"/v1/registrations/{ada}/history") == history
@@ -246,7 +251,7 @@ async def test_manual_and_door_reversals_work_under_old_and_new_rules(rules_vers
     async with running_platform(rules_version=rules_version) as platform:
         event = await open_event(platform)
         ada, _ = await create_order(platform, event)
-        await act(platform, ada, "payments", amount_minor=-500)
+        await post_action(platform, ada, "payments", amount_minor=-500)
         door = platform.client(await platform.new_key("door"))
         cash = {"registration": ada, "amount_minor": 500}
         for body, due_minor in ((cash | {"scan_id": "a"}, 0), (cash | {"scan_id": "b", "undo": True}, 500)):

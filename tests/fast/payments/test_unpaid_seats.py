@@ -1,8 +1,9 @@
 """Tests of the limits on unpaid seats per network and per mailbox, and of releasing suspicious orders.
 
-By default `order` takes four €25 seats from the IP address `HOME`. A network may hold 30% of the seats
-unpaid, or 50% with orders that await confirmation by e-mail, which `NO_MAIL` disables. A mailbox includes all
-`+` variants of an address. The last tests cover the limit on payment provider polls that buyers trigger.
+By default `order` takes four €25 seats from the IP address `DEFAULT_CLIENT_IP`. A network may hold 30% of the
+seats unpaid, or 50% with orders that await confirmation by e-mail, which `NO_MAIL` disables. A mailbox
+includes all `+` variants of an address. The last tests cover the limit on payment provider polls that buyers
+trigger.
 """
 
 from __future__ import annotations
@@ -17,14 +18,14 @@ from msgspec import UNSET
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import wait_for_job_page
 from tests.support.payments.shop import create_held_order, online_shop, start_online_payment, wait_for_status
-from tests.support.payments.unpaid import HOME, NO_MAIL, SALE, order, post, result
+from tests.support.payments.unpaid import DEFAULT_CLIENT_IP, NO_MAIL, SALE, order, post, result
 from tests.support.platform import person, running_platform
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.site.ticket_form import blank_form
 from veltrix.domain import limits
 from veltrix.payments.online.requested_polls import RequestedPolls
 
-SMALL = SALE | {"pools": [{"key": "main", "capacity": 12}]}
+TWELVE_SEATS = SALE | {"pools": [{"key": "main", "capacity": 12}]}
 
 
 async def pay(platform, response):
@@ -37,7 +38,7 @@ async def pay(platform, response):
     [
         ("transfer", "192.0.2.{}", 25, "network_unpaid"),
         ("at_door", "2001:db8:1:{}::1", 25, "network_unpaid"),
-        ("online", HOME, 25, "network_unpaid"),
+        ("online", DEFAULT_CLIENT_IP, 25, "network_unpaid"),
     ],
 )
 async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, refusal):
@@ -63,7 +64,7 @@ async def test_mailbox_limit_spans_plus_addresses_networks_and_restarts():
 
 async def test_paid_free_and_organizer_orders_do_not_count_towards_the_limit():
     async with running_platform(NO_MAIL) as platform:
-        event = await platform.open_event(**SMALL)
+        event = await platform.open_event(**TWELVE_SEATS)
         await pay(platform, await order(platform, event, "Ada"))
         assert (await order(platform, event, "Bo")).is_success
         assert result(await order(platform, event, "Cy", seats=1)) == "network_unpaid"
@@ -81,7 +82,7 @@ async def test_paid_free_and_organizer_orders_do_not_count_towards_the_limit():
 
 async def test_network_hash_differs_by_event_and_honours_only_trusted_proxies():
     async with running_platform(replace(NO_MAIL, trusted_proxies=("10.0.0.1",))) as platform:
-        events = [await platform.open_event(slug=slug, **SMALL) for slug in ("one", "two")]
+        events = [await platform.open_event(slug=slug, **TWELVE_SEATS) for slug in ("one", "two")]
         ids = [(await order(platform, event, "Ada")).json()["registration"]["id"] for event in events]
         origins = [(await platform.ledger.registration(registration_id)).origin for registration_id in ids]
         assert origins[0].network != origins[1].network
@@ -93,7 +94,7 @@ async def test_network_hash_differs_by_event_and_honours_only_trusted_proxies():
 
 async def test_refused_form_keeps_its_input_and_gives_advice():
     async with running_platform(NO_MAIL) as platform:
-        event = await platform.open_event(**SMALL)
+        event = await platform.open_event(**TWELVE_SEATS)
         await platform.register(event, person("Bo", 4))
         form = await blank_form(platform, event) | {"name": "Cy Young", "email": "cy@example.org"}
         page = await platform.public.post(f"/e/{event}", data=form | {"payment": "transfer"})
@@ -144,7 +145,7 @@ async def test_default_limits_of_a_pay_at_door_event_fit_a_school_class(seats, p
 async def test_bookings_and_rebooking_count_at_each_date():
     """Otherwise rebooking could move any number of unpaid tickets to one date."""
     async with running_platform(NO_MAIL) as platform:
-        _, events = await create_rebookable_series(platform, **SMALL)
+        _, events = await create_rebookable_series(platform, **TWELVE_SEATS)
         dates = [{"event": event, "seats": [{"category": "std"}] * 4} for event in events[:2]]
         for name, expected in (("Ada", "accepted"), ("Bo", "network_unpaid")):
             body = {"contact": person(name)["contact"], "dates": dates, "payment": "at_door"}

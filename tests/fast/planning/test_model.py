@@ -20,7 +20,7 @@ from veltrix.planning.prediction import predict
 from veltrix.planning.results import Resource
 
 SEEDS = range(60)
-PLAIN = replace(SETUP, tls=Tls.NONE, cores=8)
+EIGHT_CORES_NO_TLS = replace(SETUP, tls=Tls.NONE, cores=8)
 
 
 def costs_with_only(**costs):
@@ -139,7 +139,9 @@ def test_visits_that_have_begun_go_before_new_ones(typing_s, sold_out_s, answere
     """
     situation = Situation(people=10_000, seats=200, typing_s=typing_s)
     outcome = simulate(
-        situation, PLAIN, costs_with_only(page=Cost(0.001), sold_out_page=Cost(0.001), refusal=Cost(0.001))
+        situation,
+        EIGHT_CORES_NO_TLS,
+        costs_with_only(page=Cost(0.001), sold_out_page=Cost(0.001), refusal=Cost(0.001)),
     )
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((sold_out_s, answered_s), abs=0.4)
 
@@ -151,14 +153,14 @@ def test_partitions_split_the_batches(events, partitions, expected_s):
         Situation(people=10_000, seats=10**6, events=events),
         costs_with_only(free_order=Cost(0.001), batch=Cost(0.002)),
     )
-    outcome = simulate(situation, replace(PLAIN, partitions=partitions), costs)
+    outcome = simulate(situation, replace(EIGHT_CORES_NO_TLS, partitions=partitions), costs)
     assert outcome.all_answered_s == pytest.approx(expected_s)
 
 
 @pytest.mark.parametrize(("events", "expected_s"), [(1, 100), (100, 25)])
 def test_all_deciders_share_one_database(events, expected_s):
     """The database has four cores, and one event uses only one of them."""
-    cluster = replace(PLAIN, is_cluster=True, cores=1_000, deciders=100)
+    cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, cores=1_000, deciders=100)
     situation, costs = (
         Situation(people=100_000, seats=10**6, events=events),
         costs_with_only(stored_order=Cost(database_s=0.001)),
@@ -171,7 +173,9 @@ def test_all_deciders_share_one_database(events, expected_s):
 )
 def test_single_machine_delays_mails_up_to_30_seconds_during_a_rush(people, is_cluster, expected_s):
     costs = costs_with_only(page=Cost(0.01), sold_out_page=Cost(0.01))
-    outcome = simulate(Situation(people=people, seats=2), replace(PLAIN, is_cluster=is_cluster), costs)
+    outcome = simulate(
+        Situation(people=people, seats=2), replace(EIGHT_CORES_NO_TLS, is_cluster=is_cluster), costs
+    )
     assert outcome.mailed_s == pytest.approx(expected_s, abs=1)
 
 
@@ -181,7 +185,7 @@ def test_orders_take_priority_over_requests_for_the_form():
     costs = costs_with_only(
         form=Cost(0.001), paid_order=Cost(decider_s=1e-4), refusal=Cost(0.001), mail_s=0.1
     )
-    outcome = simulate(situation, PLAIN, costs)
+    outcome = simulate(situation, EIGHT_CORES_NO_TLS, costs)
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10), abs=0.3)
 
 
@@ -191,7 +195,7 @@ def test_orders_take_priority_over_requests_for_the_form():
 def test_each_process_renders_the_forms_of_each_paid_event(events, has_cache, expected_s):
     """With few visitors per event, only some of the forms are rendered."""
     situation = Situation(people=20_000, seats=2_000, events=events, payment=Payment.LATER)
-    setup = replace(PLAIN, http_processes=2, has_cache=has_cache)
+    setup = replace(EIGHT_CORES_NO_TLS, http_processes=2, has_cache=has_cache)
     outcome = simulate(situation, setup, costs_with_only(renderings=Cost(0.5)))
     assert outcome.all_answered_s == pytest.approx(expected_s)
 
@@ -200,7 +204,9 @@ def test_time_of_one_busy_process_is_orders_times_cost():
     """There are 10,000 orders of 1 ms each, and the first 1,000 take the 2,000 seats."""
     order = Cost(decider_s=0.001)
     outcome = simulate(
-        Situation(people=10_000, seats=2_000), PLAIN, costs_with_only(free_order=order, refusal=order)
+        Situation(people=10_000, seats=2_000),
+        EIGHT_CORES_NO_TLS,
+        costs_with_only(free_order=order, refusal=order),
     )
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10))
     assert outcome.busy[Resource.DECIDER] == pytest.approx(1)
@@ -209,7 +215,7 @@ def test_time_of_one_busy_process_is_orders_times_cost():
 def test_more_deciders_help_only_with_several_events():
     costs, cluster = (
         costs_with_only(free_order=Cost(decider_s=0.001)),
-        replace(PLAIN, is_cluster=True, deciders=4),
+        replace(EIGHT_CORES_NO_TLS, is_cluster=True, deciders=4),
     )
     times_s = [
         simulate(Situation(people=12_000, seats=10**6, events=events), cluster, costs).all_answered_s
@@ -221,21 +227,24 @@ def test_more_deciders_help_only_with_several_events():
 def test_latecomers_read_sold_out_and_do_not_order():
     """Refusing an order from every latecomer would take five minutes."""
     situation = Situation(people=6_000, seats=200, arrival=Arrival(60))
-    outcome = simulate(situation, PLAIN, costs_with_only(refusal=Cost(decider_s=0.05)))
+    outcome = simulate(situation, EIGHT_CORES_NO_TLS, costs_with_only(refusal=Cost(decider_s=0.05)))
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 60))
 
 
 def test_pages_do_not_wait_for_the_decider():
     """The seats last for 10 s, in which 2,000 people get the form and order."""
     order, situation = Cost(decider_s=0.01), Situation(people=4_000, seats=2_000, arrival=Arrival(20))
-    outcome = simulate(situation, PLAIN, costs_with_only(free_order=order, refusal=order * 2))
+    outcome = simulate(situation, EIGHT_CORES_NO_TLS, costs_with_only(free_order=order, refusal=order * 2))
     assert outcome.sold_out_s == pytest.approx(10)
     assert 26 - 1e-6 <= outcome.all_answered_s <= 30  # arrivals in second 10 may see "sold out"
 
 
 def test_payments_and_mails_keep_to_their_limits():
     """There are 1,000 orders, and each mail follows its payment."""
-    situation, setup = Situation(people=1_000, seats=2_000), replace(PLAIN, mails_per_s=2, payments_per_s=10)
+    situation, setup = (
+        Situation(people=1_000, seats=2_000),
+        replace(EIGHT_CORES_NO_TLS, mails_per_s=2, payments_per_s=10),
+    )
     online = replace(situation, payment=Payment.ONLINE)
     free, paid = (simulate(sale, setup, costs_with_only()) for sale in (situation, online))
     assert (free.paid_s, free.mailed_s) == (None, pytest.approx(500))
@@ -263,7 +272,7 @@ def test_only_a_very_slow_disk_limits_payments():
     """Payments share their commits, so the provider stays the limit until all workers wait for the disk."""
     sale, setup = (
         Situation(people=1_000, seats=2_000, payment=Payment.ONLINE),
-        replace(PLAIN, http_processes=1),
+        replace(EIGHT_CORES_NO_TLS, http_processes=1),
     )
     fast, network, slow = (
         simulate(sale, setup, costs_with_only(fsync_s=fsync_s)).paid_s for fsync_s in (0, 0.01, 2)

@@ -98,14 +98,14 @@ async def test_failed_prediction_task_returns_503():
         ).status_code == 503
 
 
-async def _status(platform, event):
+async def _measurement_status(platform, event):
     await asyncio.sleep(1)
     plan = (await platform.organizer.get(f"/v1/events/{event}/plan")).json()
     assert (plan["prediction"] is not None) == (plan["measurement"] == "done")
     return plan["measurement"]
 
 
-async def _start(platform):
+async def _start_measurement(platform):
     return (await platform.organizer.post("/v1/measurement")).json()["status"]
 
 
@@ -115,12 +115,15 @@ async def test_the_server_is_measured_once_for_each_version():
     async with simulated_platform(calibrator=calibrator) as platform:
         await save_calibration(platform.documents, replace(CALIBRATION, version="0.1.0"))
         event = await platform.open_event()
-        assert (await _status(platform, event), calibrator.runs) == ("possible", 0)
-        assert await asyncio.gather(_start(platform), _start(platform)) == ["running", "running"]
+        assert (await _measurement_status(platform, event), calibrator.runs) == ("possible", 0)
+        assert await asyncio.gather(_start_measurement(platform), _start_measurement(platform)) == [
+            "running",
+            "running",
+        ]
         await calibrator.finish(platform.documents)
-        assert await _status(platform, event) == "done"
+        assert await _measurement_status(platform, event) == "done"
         await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
-        assert (await _start(platform), calibrator.runs) == ("done", 1)
+        assert (await _start_measurement(platform), calibrator.runs) == ("done", 1)
 
 
 @pytest.mark.parametrize("hangs", [False, True])
@@ -129,18 +132,21 @@ async def test_failed_or_hung_measurement_blocks_new_ones_for_a_while(hangs):
     calibrator = HeldCalibrator()
     async with simulated_platform(calibrator=calibrator) as platform:
         event = await platform.open_event()
-        await _start(platform)
+        await _start_measurement(platform)
         await (asyncio.sleep(limits.PLAN_MEASURING_MAX_S) if hangs else calibrator.fail())
-        assert (await _status(platform, event), await _start(platform)) == ("manual", "manual")
+        assert (await _measurement_status(platform, event), await _start_measurement(platform)) == (
+            "manual",
+            "manual",
+        )
         await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
-        assert await _start(platform) == "running"
-        assert (await _status(platform, event), calibrator.runs) == ("running", 2)
+        assert await _start_measurement(platform) == "running"
+        assert (await _measurement_status(platform, event), calibrator.runs) == ("running", 2)
 
 
 async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
     """Without a calibrator, as in a cluster, the operator must measure manually."""
     async with running_platform() as platform:
-        assert await _start(platform) == "manual"
+        assert await _start_measurement(platform) == "manual"
         calibrator = HeldCalibrator()
         rushed, first, second = (
             Measurements(platform.documents, platform.clock, calibrator, lambda is_rush=is_rush: is_rush)

@@ -98,7 +98,7 @@ async def test_printing_beyond_the_limit_is_refused(monkeypatch):
         assert "more than 1 people" in refused.json()["errors"][0]["fault"]
 
 
-PRINTED = {
+EVENT_WITH_COMPANY_QUESTION = {
     "pools": [{"key": "main", "capacity": 9}],
     "categories": [{"key": "std", "title": "Standard"}, {"key": "vip", "title": "VIP"}],
     "form": {"questions": [{"key": "company", "label": "Company"}]},
@@ -109,7 +109,7 @@ LONG_NAME = "Wolfeschlegelsteinhausenbergerdorff-Schwarzenbergstein Maximiliane"
 
 async def test_badges_follow_the_design_and_are_sorted_by_last_name():
     async with running_platform() as platform:
-        event = await platform.open_event(**PRINTED)
+        event = await platform.open_event(**EVENT_WITH_COMPANY_QUESTION)
         await platform.register(event, person("Ada", answers={"company": "Löwen GmbH"}))
         for name in ("Ludwig van Beethoven", "Zoë Adler", "Wolf, Sarah"):
             contact = {"name": name, "email": f"{name[:2]}@example.org".replace("ë", "e")}
@@ -129,7 +129,7 @@ async def test_badges_follow_the_design_and_are_sorted_by_last_name():
 @pytest.mark.parametrize("labels", ["L4785", "L7160", "90x55", "74x105"])
 async def test_long_names_and_accents_never_collide(labels):
     async with running_platform() as platform:
-        event = await platform.open_event(**PRINTED)
+        event = await platform.open_event(**EVENT_WITH_COMPANY_QUESTION)
         for number, name in enumerate((ACCENTED_NAME, LONG_NAME)):
             contact = {"name": name, "email": f"{number}@example.org"}
             body = person(answers={"company": "Institut für Angewandte Informatik und Formale Verfahren"})
@@ -148,7 +148,7 @@ async def test_long_names_and_accents_never_collide(labels):
 
 async def test_only_checked_in_attendees_get_a_certificate():
     async with running_platform() as platform:
-        event = await platform.open_event(**PRINTED)
+        event = await platform.open_event(**EVENT_WITH_COMPANY_QUESTION)
         registrations = [
             (await platform.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")
         ]
@@ -169,7 +169,9 @@ async def test_only_checked_in_attendees_get_a_certificate():
 
 async def test_event_inherits_the_organizers_design_unless_it_has_its_own():
     async with running_platform() as platform:
-        first, second = [await platform.open_event(**PRINTED, slug=slug) for slug in ("one", "two")]
+        first, second = [
+            await platform.open_event(**EVENT_WITH_COMPANY_QUESTION, slug=slug) for slug in ("one", "two")
+        ]
         await platform.organizer.put("/v1/print-design", json={"lists": {"signature": True}})
         await platform.organizer.put(f"/v1/events/{second}/print-design", json={})
         lists = [

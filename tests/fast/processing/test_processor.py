@@ -36,7 +36,7 @@ from veltrix.ports.log import LogIdentity, LogRecord, Record
 
 
 @pytest.fixture
-def bench() -> ProcessingHarness:
+def harness() -> ProcessingHarness:
     """Return a processing setup with in-memory adapters."""
     return ProcessingHarness()
 
@@ -62,89 +62,89 @@ async def expected_rows(harness: ProcessingHarness, quarantined: dict[int, str] 
     return await replay.rows()
 
 
-async def test_every_command_is_decided_in_order_and_gets_a_reply(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    await bench.run_until_decided(await bench.processor(), last)
-    assert await rows_of(bench) == await expected_rows(bench)
-    assert [reply.decision.offset for reply in bench.answers] == list(range(last + 1))
-    assert all(reply.own is not None for reply in bench.answers)
+async def test_every_command_is_decided_in_order_and_gets_a_reply(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    await harness.run_until_decided(await harness.processor(), last)
+    assert await rows_of(harness) == await expected_rows(harness)
+    assert [reply.decision.offset for reply in harness.answers] == list(range(last + 1))
+    assert all(reply.own is not None for reply in harness.answers)
 
 
-async def test_successor_resumes_at_the_ledgers_offset(bench: ProcessingHarness):
-    event, last = await append_event(bench)
-    first = await bench.processor()
-    await bench.run_until_decided(first, last)
-    await bench.coordinator.release(first.grant)
-    bench.partition.register(event)
-    upto = await bench.append_partition_commands(last + 1)
-    second = await bench.processor()
+async def test_successor_resumes_at_the_ledgers_offset(harness: ProcessingHarness):
+    event, last = await append_event(harness)
+    first = await harness.processor()
+    await harness.run_until_decided(first, last)
+    await harness.coordinator.release(first.grant)
+    harness.partition.register(event)
+    upto = await harness.append_partition_commands(last + 1)
+    second = await harness.processor()
     assert second.grant.term > first.grant.term
-    await bench.run_until_decided(second, upto)
-    assert await rows_of(bench) == await expected_rows(bench)
-    assert bench.signals.of("decided").count(("register", "accepted", "")) == 4
+    await harness.run_until_decided(second, upto)
+    assert await rows_of(harness) == await expected_rows(harness)
+    assert harness.signals.of("decided").count(("register", "accepted", "")) == 4
 
 
-async def test_fenced_owner_stops_without_committing(bench: ProcessingHarness):
-    event, last = await append_event(bench)
-    old = await bench.processor()
+async def test_fenced_owner_stops_without_committing(harness: ProcessingHarness):
+    event, last = await append_event(harness)
+    old = await harness.processor()
     running = asyncio.create_task(old.run())
-    await bench.decided(last)
-    await bench.ledger.take_over(0, Term(epoch=9, revision=9), "successor", bench.log.identity)
-    before = await rows_of(bench)
-    bench.partition.register(event)
-    await bench.append_partition_commands(last + 1)
+    await harness.decided(last)
+    await harness.ledger.take_over(0, Term(epoch=9, revision=9), "successor", harness.log.identity)
+    before = await rows_of(harness)
+    harness.partition.register(event)
+    await harness.append_partition_commands(last + 1)
     with pytest.raises(Fenced):
         await asyncio.wait_for(running, 20)
-    assert await rows_of(bench) == before
-    assert len(bench.answers) == last + 1, "nothing of an uncommitted batch leaves the process"
+    assert await rows_of(harness) == before
+    assert len(harness.answers) == last + 1, "nothing of an uncommitted batch leaves the process"
 
 
-async def test_owner_with_an_old_term_cannot_start(bench: ProcessingHarness):
-    await append_event(bench)
-    await bench.ledger.take_over(0, Term(epoch=9, revision=9), "successor", bench.log.identity)
+async def test_owner_with_an_old_term_cannot_start(harness: ProcessingHarness):
+    await append_event(harness)
+    await harness.ledger.take_over(0, Term(epoch=9, revision=9), "successor", harness.log.identity)
     with pytest.raises(Fenced):
-        await (await bench.processor()).run()
+        await (await harness.processor()).run()
 
 
 @pytest.mark.parametrize(("when", "starts"), [("before", [0, 0, 3]), ("after", [0, 3])])
 async def test_batch_with_an_unknown_commit_outcome_is_stored_once(
-    bench: ProcessingHarness, when: str, starts: list[int]
+    harness: ProcessingHarness, when: str, starts: list[int]
 ):
     """The connection breaks before or after the first commit.
 
     `starts` lists the first offset of each commit attempt.
     """
-    _, last = await append_event(bench)
-    bench.ledger.script.append((when, OutcomeUnknown("the connection broke")))
-    processor = await bench.processor()
+    _, last = await append_event(harness)
+    harness.ledger.script.append((when, OutcomeUnknown("the connection broke")))
+    processor = await harness.processor()
     processor.batch_max = 3
-    await bench.run_until_decided(processor, last)
-    assert await rows_of(bench) == await expected_rows(bench)
-    assert [start for start, _ in bench.ledger.tries] == starts
+    await harness.run_until_decided(processor, last)
+    assert await rows_of(harness) == await expected_rows(harness)
+    assert [start for start, _ in harness.ledger.tries] == starts
 
 
-async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(bench: ProcessingHarness):
-    _, _ = await append_event(bench)
-    processor = await bench.processor()
+async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(harness: ProcessingHarness):
+    _, _ = await append_event(harness)
+    processor = await harness.processor()
 
     def overtaken(_: Changes) -> Exception | None:
-        bench.ledger.refuse = lambda _: None
-        partition = bench.ledger._tables.partitions[0]
+        harness.ledger.refuse = lambda _: None
+        partition = harness.ledger._tables.partitions[0]
         partition.head = replace(partition.head, term=Term(epoch=9, revision=9), owner="successor")
         return OutcomeUnknown("the connection broke")
 
-    bench.ledger.refuse = overtaken
+    harness.ledger.refuse = overtaken
     with pytest.raises(Fenced):
         await processor.run()
-    assert await bench.next_offset() == 0
+    assert await harness.next_offset() == 0
 
 
-async def test_unavailable_ledger_stops_the_processor(bench: ProcessingHarness):
-    await append_event(bench)
-    bench.ledger.script.append(("before", Unavailable("no primary")))
+async def test_unavailable_ledger_stops_the_processor(harness: ProcessingHarness):
+    await append_event(harness)
+    harness.ledger.script.append(("before", Unavailable("no primary")))
     with pytest.raises(Unavailable):
-        await (await bench.processor()).run()
-    assert await bench.next_offset() == 0
+        await (await harness.processor()).run()
+    assert await harness.next_offset() == 0
 
 
 def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
@@ -160,33 +160,33 @@ def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
 
 
 async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
-    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+    harness: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
-    event = bench.partition.create(event_spec())
+    event = harness.partition.create(event_spec())
     people = ["ann", "bob", "cyd", "dan", "eva"]
     for person in people:
-        bench.partition.register(event, person=person)
-    last = await bench.append_partition_commands()
+        harness.partition.register(event, person=person)
+    last = await harness.append_partition_commands()
     poison(monkeypatch, "bob", "eva")
-    await bench.run_until_decided(await bench.processor(), last)
-    quarantined = await bench.ledger.quarantined(0)
+    await harness.run_until_decided(await harness.processor(), last)
+    quarantined = await harness.ledger.quarantined(0)
     assert quarantined == {3: "ZeroDivisionError: a defect", 6: "ZeroDivisionError: a defect"}
-    assert await rows_of(bench) == await expected_rows(bench, quarantined)
-    assert [size for (size,) in bench.signals.of("batch")] == [3, 1, 2, 1], (
+    assert await rows_of(harness) == await expected_rows(harness, quarantined)
+    assert [size for (size,) in harness.signals.of("batch")] == [3, 1, 2, 1], (
         "records before a failing one form one batch"
     )
-    outcomes = {reply.decision.offset: reply.decision.outcome for reply in bench.answers}
+    outcomes = {reply.decision.offset: reply.decision.outcome for reply in harness.answers}
     assert outcomes[3] is outcomes[6] is Outcome.QUARANTINED
     assert outcomes[4] is Outcome.ACCEPTED
     monkeypatch.undo()
-    assert await rows_of(bench) == await expected_rows(bench, quarantined)
+    assert await rows_of(harness) == await expected_rows(harness, quarantined)
 
 
 async def test_a_decision_that_raises_once_is_not_quarantined(
-    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+    harness: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
     """The record is retried alone on freshly loaded state."""
-    _, last = await append_event(bench)
+    _, last = await append_event(harness)
     original_step = decider.RULES[1].steps[commands.Register]
     raised: list[int] = []
 
@@ -197,15 +197,15 @@ async def test_a_decision_that_raises_once_is_not_quarantined(
         return original_step(context, body)
 
     monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
-    await bench.run_until_decided(await bench.processor(), last)
+    await harness.run_until_decided(await harness.processor(), last)
     assert raised == [2]
-    assert await bench.ledger.quarantined(0) == {}
-    assert await rows_of(bench) == await expected_rows(bench)
+    assert await harness.ledger.quarantined(0) == {}
+    assert await rows_of(harness) == await expected_rows(harness)
 
 
 @pytest.mark.parametrize("culprit", [0, 3, 6])
-async def test_rejected_batch_is_bisected_to_the_offending_record(bench: ProcessingHarness, culprit: int):
-    _, last = await append_event(bench, 5)
+async def test_rejected_batch_is_bisected_to_the_offending_record(harness: ProcessingHarness, culprit: int):
+    _, last = await append_event(harness, 5)
 
     def constraint(changes: Changes) -> Exception | None:
         broken = [
@@ -215,50 +215,53 @@ async def test_rejected_batch_is_bisected_to_the_offending_record(bench: Process
         ]
         return Rejected("CHECK taken <= ceiling") if broken else None
 
-    bench.ledger.refuse = constraint
-    await bench.run_until_decided(await bench.processor(), last)
-    quarantined = await bench.ledger.quarantined(0)
+    harness.ledger.refuse = constraint
+    await harness.run_until_decided(await harness.processor(), last)
+    quarantined = await harness.ledger.quarantined(0)
     assert quarantined == {culprit: "CHECK taken <= ceiling"}
-    assert await rows_of(bench) == await expected_rows(bench, quarantined)
-    assert len(bench.ledger.tries) <= 12, "the batch must be bisected"
+    assert await rows_of(harness) == await expected_rows(harness, quarantined)
+    assert len(harness.ledger.tries) <= 12, "the batch must be bisected"
 
 
-async def test_record_with_oversized_texts_is_quarantined_without_them(bench: ProcessingHarness):
-    event = bench.partition.create(event_spec())
-    bench.partition.register(event, person="x" * 6_000)
-    bench.partition.register(event, person="bob")
-    last = await bench.append_partition_commands()
+async def test_record_with_oversized_texts_is_quarantined_without_them(harness: ProcessingHarness):
+    event = harness.partition.create(event_spec())
+    harness.partition.register(event, person="x" * 6_000)
+    harness.partition.register(event, person="bob")
+    last = await harness.append_partition_commands()
 
     def index(changes: Changes) -> Exception | None:
         long = any(len(decision.person or "") > 2_000 for decision in changes.decisions)
         return Rejected("the row is too large for an index") if long else None
 
-    bench.ledger.refuse = index
+    harness.ledger.refuse = index
     with captured() as lines:
-        await bench.run_until_decided(await bench.processor(), last)
-    quarantined = await bench.ledger.quarantined(0)
+        await harness.run_until_decided(await harness.processor(), last)
+    quarantined = await harness.ledger.quarantined(0)
     assert quarantined == {2: "stored without its long texts: the row is too large for an index"}
-    assert await rows_of(bench) == await expected_rows(bench, quarantined)
+    assert await rows_of(harness) == await expected_rows(harness, quarantined)
     assert [line["offset"] for line in lines if line["message"] == "quarantined"] == [2]
-    assert [reply.decision.outcome for reply in bench.answers[-2:]] == [Outcome.QUARANTINED, Outcome.ACCEPTED]
+    assert [reply.decision.outcome for reply in harness.answers[-2:]] == [
+        Outcome.QUARANTINED,
+        Outcome.ACCEPTED,
+    ]
 
 
-async def test_nothing_is_quarantined_if_the_ledger_rejects_everything(bench: ProcessingHarness):
-    await append_event(bench)
-    bench.ledger.refuse = lambda _: Rejected("nothing is good enough")
+async def test_nothing_is_quarantined_if_the_ledger_rejects_everything(harness: ProcessingHarness):
+    await append_event(harness)
+    harness.ledger.refuse = lambda _: Rejected("nothing is good enough")
     with captured() as lines, pytest.raises(Unavailable, match="cannot even be set aside"):
-        await (await bench.processor()).run()
+        await (await harness.processor()).run()
     assert "quarantined" not in [line["message"] for line in lines]
-    assert await bench.next_offset() == 0
+    assert await harness.next_offset() == 0
 
 
 @pytest.mark.parametrize(
     "error", [MemoryError(), OSError(errno.EMFILE, "Too many open files"), ZoneInfoNotFoundError("no zones")]
 )
 async def test_errors_of_the_environment_quarantine_nothing(
-    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch, error: Exception
+    harness: ProcessingHarness, monkeypatch: pytest.MonkeyPatch, error: Exception
 ):
-    _, last = await append_event(bench)
+    _, last = await append_event(harness)
 
     def step(context: Any, body: Any) -> Any:
         raise error
@@ -266,87 +269,87 @@ async def test_errors_of_the_environment_quarantine_nothing(
     with monkeypatch.context() as patch:
         patch.setitem(decider.RULES[1].steps, commands.Register, step)
         with pytest.raises(Unavailable, match=type(error).__name__):
-            await (await bench.processor()).run()
-    await bench.run_until_decided(await bench.processor("partition/0b"), last)
-    assert await bench.ledger.quarantined(0) == {}
-    assert await rows_of(bench) == await expected_rows(bench)
+            await (await harness.processor()).run()
+    await harness.run_until_decided(await harness.processor("partition/0b"), last)
+    assert await harness.ledger.quarantined(0) == {}
+    assert await rows_of(harness) == await expected_rows(harness)
 
 
-async def test_repeated_unknown_commit_outcome_raises_unavailable(bench: ProcessingHarness):
+async def test_repeated_unknown_commit_outcome_raises_unavailable(harness: ProcessingHarness):
     """A record that always breaks the connection must not cause an endless loop."""
-    await append_event(bench)
-    bench.ledger.refuse = lambda _: OutcomeUnknown("the server crashed")
+    await append_event(harness)
+    harness.ledger.refuse = lambda _: OutcomeUnknown("the server crashed")
     with pytest.raises(Unavailable, match="the commit of record 0 fails"):
-        await (await bench.processor()).run()
-    assert len(bench.ledger.tries) == 2
+        await (await harness.processor()).run()
+    assert len(harness.ledger.tries) == 2
 
 
-async def test_adoption_of_unknown_rules_is_quarantined(bench: ProcessingHarness):
+async def test_adoption_of_unknown_rules_is_quarantined(harness: ProcessingHarness):
     """Otherwise a stray `adopt_rules` would leave the partition without a capable owner."""
-    event, _ = await append_event(bench)
-    unknown = bench.partition.envelope(commands.AdoptRules(99), actor=Actor.SYSTEM)
-    bench.partition.register(event)
-    last = await bench.append(unknown, bench.partition.log[-1][0])
-    await bench.run_until_decided(await bench.processor(), last)
-    assert list(await bench.ledger.quarantined(0)) == [last - 1]
-    head = await bench.ledger.head(0)
+    event, _ = await append_event(harness)
+    unknown = harness.partition.envelope(commands.AdoptRules(99), actor=Actor.SYSTEM)
+    harness.partition.register(event)
+    last = await harness.append(unknown, harness.partition.log[-1][0])
+    await harness.run_until_decided(await harness.processor(), last)
+    assert list(await harness.ledger.quarantined(0)) == [last - 1]
+    head = await harness.ledger.head(0)
     assert head is not None
     assert head.rules_version == 1
-    assert bench.answers[-1].decision.outcome is Outcome.ACCEPTED
+    assert harness.answers[-1].decision.outcome is Outcome.ACCEPTED
 
 
-async def test_rules_version_cannot_be_lowered(bench: ProcessingHarness):
+async def test_rules_version_cannot_be_lowered(harness: ProcessingHarness):
     """Otherwise a stray `adopt_rules` could disable the checks of newer rules."""
-    partition = bench.partition
+    partition = harness.partition
     for version in (3, 3, 2):
         partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
-    await bench.run_until_decided(await bench.processor(), await bench.append_partition_commands())
-    assert [reply.decision.refusal for reply in bench.answers] == [None, None, Refusal.MALFORMED]
-    head = await bench.ledger.head(0)
+    await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
+    assert [reply.decision.refusal for reply in harness.answers] == [None, None, Refusal.MALFORMED]
+    head = await harness.ledger.head(0)
     assert head is not None
     assert head.rules_version == 3
 
 
-async def test_garbage_does_not_stop_the_partition(bench: ProcessingHarness):
-    event, _ = await append_event(bench)
-    await bench.append(b"garbage", b'{"v":99}')
-    bench.partition.register(event)
-    last = await bench.append(bench.partition.log[-1][0])
-    await bench.run_until_decided(await bench.processor(), last)
-    refusals = [reply.decision.refusal for reply in bench.answers]
+async def test_garbage_does_not_stop_the_partition(harness: ProcessingHarness):
+    event, _ = await append_event(harness)
+    await harness.append(b"garbage", b'{"v":99}')
+    harness.partition.register(event)
+    last = await harness.append(harness.partition.log[-1][0])
+    await harness.run_until_decided(await harness.processor(), last)
+    refusals = [reply.decision.refusal for reply in harness.answers]
     assert refusals[-3:] == [Refusal.MALFORMED, Refusal.UNKNOWN_VERSION, None]
 
 
-async def test_log_shorter_than_the_ledger_raises_mismatch(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    await bench.run_until_decided(await bench.processor(), last)
-    bench.log._records[0].pop()
+async def test_log_shorter_than_the_ledger_raises_mismatch(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    await harness.run_until_decided(await harness.processor(), last)
+    harness.log._records[0].pop()
     with pytest.raises(Mismatch, match="Restore both from the same time"):
-        await (await bench.processor("partition/0b")).run()
+        await (await harness.processor("partition/0b")).run()
 
 
 async def test_feed_ahead_of_the_ledger_raises_mismatch(
-    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+    harness: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
-    await append_event(bench)
-    monkeypatch.setattr(bench.feed, "last_seq", delayed_last_seq(lambda: 99))
+    await append_event(harness)
+    monkeypatch.setattr(harness.feed, "last_seq", delayed_last_seq(lambda: 99))
     with pytest.raises(Mismatch, match="veltrix restore"):
-        await (await bench.processor()).run()
+        await (await harness.processor()).run()
 
 
 async def test_feed_advanced_by_a_successor_raises_fenced_instead_of_mismatch(
-    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+    harness: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
-    await append_event(bench)
+    await append_event(harness)
 
     def overtaken() -> int:
-        partition = bench.ledger._tables.partitions[0]
+        partition = harness.ledger._tables.partitions[0]
         partition.head = replace(partition.head, term=Term(epoch=9, revision=9), owner="successor")
         return 99
 
-    monkeypatch.setattr(bench.feed, "last_seq", delayed_last_seq(overtaken))
+    monkeypatch.setattr(harness.feed, "last_seq", delayed_last_seq(overtaken))
     with pytest.raises(Fenced):
-        await (await bench.processor()).run()
+        await (await harness.processor()).run()
 
 
 def delayed_last_seq(get_seq: Callable[[], int]) -> Callable[[int], Coroutine[Any, Any, int]]:
@@ -360,73 +363,73 @@ def delayed_last_seq(get_seq: Callable[[], int]) -> Callable[[int], Coroutine[An
     return late
 
 
-async def test_changed_last_record_raises_mismatch(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    await bench.run_until_decided(await bench.processor(), last)
-    records = bench.log._records[0]
+async def test_changed_last_record_raises_mismatch(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    await harness.run_until_decided(await harness.processor(), last)
+    records = harness.log._records[0]
     records[last] = replace(records[last], value=records[last].value + b" ")
     with pytest.raises(Mismatch, match="Restore both from the same time"):
-        await (await bench.processor("partition/0b")).run()
+        await (await harness.processor("partition/0b")).run()
 
 
 async def test_unreadable_last_record_raises_unavailable(
-    bench: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
+    harness: ProcessingHarness, monkeypatch: pytest.MonkeyPatch
 ):
-    _, last = await append_event(bench)
-    await bench.run_until_decided(await bench.processor(), last)
+    _, last = await append_event(harness)
+    await harness.run_until_decided(await harness.processor(), last)
 
     async def read_nothing(*_: object) -> list[LogRecord]:
         return []
 
-    monkeypatch.setattr(bench.log, "read", read_nothing)
+    monkeypatch.setattr(harness.log, "read", read_nothing)
     with pytest.raises(Unavailable):
-        await (await bench.processor("partition/0b")).run()
+        await (await harness.processor("partition/0b")).run()
 
 
-async def test_a_log_of_another_topic_is_refused(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    await bench.run_until_decided(await bench.processor(), last)
-    bench.log._identity = LogIdentity("another", partitions=1, generation=0)
+async def test_a_log_of_another_topic_is_refused(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    await harness.run_until_decided(await harness.processor(), last)
+    harness.log._identity = LogIdentity("another", partitions=1, generation=0)
     with pytest.raises(Mismatch):
-        await (await bench.processor("partition/0b")).run()
+        await (await harness.processor("partition/0b")).run()
 
 
-async def test_partition_with_unknown_rules_is_not_taken_over(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    first = await bench.processor()
-    await bench.run_until_decided(first, last)
-    partition = bench.ledger._tables.partitions[0]
+async def test_partition_with_unknown_rules_is_not_taken_over(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    first = await harness.processor()
+    await harness.run_until_decided(first, last)
+    partition = harness.ledger._tables.partitions[0]
     partition.head = replace(partition.head, rules_version=99)
     with pytest.raises(RulesUnknown):
-        await (await bench.processor("partition/0b")).run()
+        await (await harness.processor("partition/0b")).run()
     assert partition.head.term == first.grant.term
 
 
-async def test_continuations_drain_a_long_waitlist(bench: ProcessingHarness):
+async def test_continuations_drain_a_long_waitlist(harness: ProcessingHarness):
     """One decision promotes a limited number of people.
 
     The processor appends continuation commands for the rest of the 300.
     """
-    event = bench.partition.create(event_spec(0, waitlist=Waitlist(1_000)))
-    spec = bench.partition.event(event).spec
-    bench.partition.submit(commands.ChangeEvent(with_capacity(spec, main=1), if_version=2), event)
+    event = harness.partition.create(event_spec(0, waitlist=Waitlist(1_000)))
+    spec = harness.partition.event(event).spec
+    harness.partition.submit(commands.ChangeEvent(with_capacity(spec, main=1), if_version=2), event)
     for _ in range(301):
-        bench.partition.register(event)
-    bench.partition.submit(commands.ChangeEvent(with_capacity(spec, main=500), if_version=3), event)
-    last = await bench.append_partition_commands()
-    processor = await bench.processor()
+        harness.partition.register(event)
+    harness.partition.submit(commands.ChangeEvent(with_capacity(spec, main=500), if_version=3), event)
+    last = await harness.append_partition_commands()
+    processor = await harness.processor()
     running = asyncio.create_task(processor.run())
     continuations = -(-300 // limits.PROMOTIONS_PER_DECISION) - 1
-    await bench.decided(last + continuations)
+    await harness.decided(last + continuations)
     processor.stopping = True
     await running
-    view = await bench.ledger.event(event)
+    view = await harness.ledger.event(event)
     assert view is not None
     assert (view.waiting, view.pools[0].taken) == (0, 301)
-    added = await bench.log.read(0, last + 1, 100, 0)
+    added = await harness.log.read(0, last + 1, 100, 0)
     assert len(added) == continuations
     assert {decode_command(record.value).kind for record in added} == {"continue_promotions"}
-    facts = await bench.ledger.facts(0, 0, 10_000)
+    facts = await harness.ledger.facts(0, 0, 10_000)
     arrivals = [
         fact.fact.registration.arrival
         for fact in facts
@@ -435,38 +438,38 @@ async def test_continuations_drain_a_long_waitlist(bench: ProcessingHarness):
     assert arrivals == sorted(arrivals)
 
 
-async def test_stop_request_takes_effect_after_the_current_batch(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    processor = await bench.processor()
+async def test_stop_request_takes_effect_after_the_current_batch(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    processor = await harness.processor()
     processor.batch_max = 2
 
     def request_stop(_: Changes) -> None:
         processor.stopping = True
 
-    bench.ledger.refuse = request_stop
+    harness.ledger.refuse = request_stop
     await processor.run()
-    assert await bench.next_offset() == 2
-    assert len(bench.answers) == 2
+    assert await harness.next_offset() == 2
+    assert len(harness.answers) == 2
     assert last > 2
 
 
-async def test_processor_exits_when_its_grant_is_lost(bench: ProcessingHarness):
-    _, last = await append_event(bench)
-    processor = await bench.processor()
+async def test_processor_exits_when_its_grant_is_lost(harness: ProcessingHarness):
+    _, last = await append_event(harness)
+    processor = await harness.processor()
     running = asyncio.create_task(processor.run())
-    await bench.decided(last)
+    await harness.decided(last)
     processor.grant.lost.set()
     await asyncio.wait_for(running, 20)
 
 
-async def test_batch_size_is_limited(bench: ProcessingHarness):
-    event, _ = await append_event(bench, 20)
-    last = await bench.append(*more_registrations(bench, event))
-    processor = await bench.processor()
+async def test_batch_size_is_limited(harness: ProcessingHarness):
+    event, _ = await append_event(harness, 20)
+    last = await harness.append(*more_registrations(harness, event))
+    processor = await harness.processor()
     processor.batch_max = 7
-    await bench.run_until_decided(processor, last)
-    assert max(size for (size,) in bench.signals.of("batch")) == 7
-    assert await rows_of(bench) == await expected_rows(bench)
+    await harness.run_until_decided(processor, last)
+    assert max(size for (size,) in harness.signals.of("batch")) == 7
+    assert await rows_of(harness) == await expected_rows(harness)
 
 
 def more_registrations(harness: ProcessingHarness, event: str) -> list[bytes]:
@@ -477,9 +480,9 @@ def more_registrations(harness: ProcessingHarness, event: str) -> list[bytes]:
     return [record.value for record in records_of(harness.partition.log[start:])]
 
 
-async def test_record_without_a_reply_address_gets_no_reply(bench: ProcessingHarness):
-    bench.partition.create(event_spec())
-    for record in records_of(bench.partition.log):
-        await bench.log.append(0, Record(record.value))
-    await bench.run_until_decided(await bench.processor(), 1)
-    assert bench.answers == []
+async def test_record_without_a_reply_address_gets_no_reply(harness: ProcessingHarness):
+    harness.partition.create(event_spec())
+    for record in records_of(harness.partition.log):
+        await harness.log.append(0, Record(record.value))
+    await harness.run_until_decided(await harness.processor(), 1)
+    assert harness.answers == []

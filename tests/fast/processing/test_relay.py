@@ -68,7 +68,7 @@ async def test_facts_are_published_in_order_and_the_position_is_stored():
     harness = ProcessingHarness()
     processor = await decide_registrations(harness)
     await drain(processor.relay)
-    assert harness.feed.out == list(range(1, 8))
+    assert harness.feed.published_seqs == list(range(1, 8))
     assert harness.feed.offsets[-1] == 7
     assert await relayed_seq(harness) == 7
 
@@ -80,7 +80,7 @@ async def test_no_fact_is_skipped_if_publishing_or_marking_fails(script: list[st
     harness.feed.script.extend((when, BROKER_DOWN) if when else None for when in script)
     harness.ledger.mark_errors.extend([OutcomeUnknown("broken")] * marks)
     await drain(processor.relay)
-    unique_seqs = list(dict.fromkeys(harness.feed.out))
+    unique_seqs = list(dict.fromkeys(harness.feed.published_seqs))
     assert unique_seqs == list(range(1, 8))
     assert await relayed_seq(harness) == 7
 
@@ -108,7 +108,7 @@ async def test_successor_publishes_the_remaining_facts():
     await harness.coordinator.release(first.grant)
     second = await decide_registrations(harness, 2)
     await drain(second.relay)
-    assert harness.feed.out == list(range(1, 10))
+    assert harness.feed.published_seqs == list(range(1, 10))
 
 
 async def test_relay_with_an_old_term_raises_fenced():
@@ -130,7 +130,7 @@ async def test_more_facts_than_fit_in_memory_are_read_from_the_ledger(monkeypatc
     harness = ProcessingHarness()
     processor = await decide_registrations(harness, 20)
     await drain(processor.relay)
-    assert harness.feed.out == list(range(1, 23))
+    assert harness.feed.published_seqs == list(range(1, 23))
 
 
 @pytest.mark.parametrize(("times_max", "expected"), [(10, [0, 10, 20]), (2, [0, 20, 20])])
@@ -164,7 +164,7 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
     harness.feed.publish = publish_slowly  # type: ignore[assignment, method-assign] # test stub
     harness.ledger.relayed = restart_and_fail  # type: ignore[assignment, method-assign] # test stub
     await drain(processor.relay)
-    assert harness.feed.out == [*range(1, 8), *range(1, 8)]
+    assert harness.feed.published_seqs == [*range(1, 8), *range(1, 8)]
     times = [(await harness.ledger.times(0, 0, seq))[1] for seq in (3, 6, 7)]
     assert times == [began_ms + offset_ms for offset_ms in expected]
 
@@ -177,7 +177,7 @@ async def test_facts_without_an_acknowledged_commit_are_not_published():
     assert head is not None
     processor.relay.resume(replace(head, next_seq=head.next_seq - 2))
     await drain(processor.relay)
-    assert harness.feed.out == list(range(1, 6))
+    assert harness.feed.published_seqs == list(range(1, 6))
 
 
 async def test_taking_over_again_publishes_from_the_ledgers_position():
@@ -189,7 +189,7 @@ async def test_taking_over_again_publishes_from_the_ledgers_position():
     await drain(processor.relay)
     processor.relay.resume(replace(head, relayed_seq=3))
     await drain(processor.relay)
-    assert harness.feed.out == [*range(1, 8), *range(4, 8)]
+    assert harness.feed.published_seqs == [*range(1, 8), *range(4, 8)]
 
 
 async def test_decisions_without_facts_move_the_offset_too():
@@ -257,14 +257,16 @@ async def test_erasure_is_published_only_after_the_vault_recovers():
         async def destroy(key_ids: Any) -> None:
             if failures_left[0]:
                 failures_left[0] -= 1
-                assert all(seq < 6 for seq in harness.feed.out), "published before the keys were destroyed"
+                assert all(seq < 6 for seq in harness.feed.published_seqs), (
+                    "published before the keys were destroyed"
+                )
                 raise Unavailable("the vault is away")
             await original(key_ids)
 
         harness.vault.destroy = destroy  # type: ignore[method-assign] # test stub
 
     assert set(await keys_left_after_erasure(harness, fail_three_times)) == {"key 1", "key 3", "key 4"}
-    assert list(dict.fromkeys(harness.feed.out)) == list(range(1, 8))
+    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 8))
 
 
 @pytest.mark.parametrize("erased_first", [True, False])

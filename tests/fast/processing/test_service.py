@@ -67,7 +67,7 @@ async def test_service_decides_publishes_and_replies_on_every_partition():
     assert service.ready, "every partition is owned here"
     last = await append_registrations(harness)
     await harness.decided(last)
-    await harness.signals.until(lambda: len(harness.feed.out) == 5)
+    await harness.signals.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
     assert len(harness.answers) == 3 + 5
     assert harness.cluster.owners == {}
@@ -79,7 +79,7 @@ async def test_stop_publishes_all_decided_facts():
     await service.start()
     await harness.decided(await append_registrations(harness, 50))
     await stop_promptly(service)
-    assert harness.feed.out == list(range(1, 53))
+    assert harness.feed.published_seqs == list(range(1, 53))
     head = await harness.ledger.head(0)
     assert head is not None
     assert head.relayed_seq == 52
@@ -178,7 +178,7 @@ async def test_standby_stops_promptly_or_takes_over_when_the_owner_leaves():
     await harness.decided(await append_registrations(harness))
     assert standby.ready
     await stop_promptly(standby)
-    assert harness.feed.out == list(range(1, 9))
+    assert harness.feed.published_seqs == list(range(1, 9))
 
 
 async def test_fenced_service_reacquires_the_partition():
@@ -194,7 +194,7 @@ async def test_fenced_service_reacquires_the_partition():
     await harness.decided(last)
     await stop_promptly(service)
     assert harness.signals.of("fenced") == [(0,)]
-    assert list(dict.fromkeys(harness.feed.out)) == list(range(1, 9))
+    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 9))
 
 
 @pytest.mark.parametrize(
@@ -213,7 +213,7 @@ async def test_every_command_is_decided_once_despite_commit_errors(error: Except
     await stop_promptly(service)
     decisions = harness.ledger._tables.partitions[0].decisions
     assert [decision.offset for decision in decisions] == list(range(last + 1))
-    assert list(dict.fromkeys(harness.feed.out)) == list(range(1, 9))
+    assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 9))
     assert service.failed == {}
 
 
@@ -283,7 +283,7 @@ async def test_transient_mismatch_is_cleared_while_another_process_owns_the_part
     assert reconnected.failed
 
     async def current_bounds(partition: int) -> tuple[int, int]:
-        harness.signals.tell("heard")
+        harness.signals.record_call("heard")
         return await bounds(partition)
 
     monkeypatch.setattr(stale, "bounds", current_bounds)
@@ -341,9 +341,9 @@ async def test_relay_crash_makes_the_service_reacquire_the_partition():
     harness.feed.script.append(("before", ZeroDivisionError("a defect")))
     await service.start()
     await harness.decided(await append_registrations(harness))
-    await harness.signals.until(lambda: len(harness.feed.out) == 5)
+    await harness.signals.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
-    assert harness.feed.out == list(range(1, 6))
+    assert harness.feed.published_seqs == list(range(1, 6))
     assert harness.signals.of("owned").count((0, True)) == 2
 
 
@@ -361,7 +361,7 @@ async def test_owner_that_cannot_publish_releases_the_partition():
     await harness.decided(await append_registrations(harness))
     await harness.signals.until(lambda: harness.signals.of("owned").count((0, False)) >= 2)
     harness.feed.publish = original  # type: ignore[method-assign] # undo the stub
-    await harness.signals.until(lambda: len(harness.feed.out) == 5)
+    await harness.signals.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
 
 
@@ -370,7 +370,7 @@ async def test_interrupted_partition_is_diagnosed_until_it_recovers(monkeypatch:
     service = harness.service()
 
     async def fail(*_: Any) -> None:
-        harness.signals.tell("asked")
+        harness.signals.record_call("asked")
         raise Unavailable("no primary")
 
     with monkeypatch.context() as outage:
@@ -418,7 +418,7 @@ async def test_process_cut_off_from_the_ledger_does_not_reacquire_until_it_recov
     async def time_out(*_: Any) -> None:
         harness.clock.ms += 5_000
         attempts_s.append(harness.clock.monotonic_s())
-        harness.signals.tell("asked")
+        harness.signals.record_call("asked")
         raise Unavailable("no way to the ledger")
 
     monkeypatch.setattr(cut_off, "head", time_out)
@@ -480,7 +480,7 @@ async def test_service_stops_cleanly_after_its_ticker_crashed(monkeypatch: pytes
     await dead.wait()
     await harness.decided(await append_registrations(harness))
     await stop_promptly(service)
-    assert harness.feed.out == list(range(1, 6))
+    assert harness.feed.published_seqs == list(range(1, 6))
 
 
 async def test_drained_waits_for_the_end_of_the_log():

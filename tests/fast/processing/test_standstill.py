@@ -15,16 +15,18 @@ from veltrix.observability.logging import captured
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.processing.standstill import StandstillWatch
 
-AFTER_MS = round(limits.STANDSTILL_S * 1000)
+STANDSTILL_MS = round(limits.STANDSTILL_S * 1000)
 
 
 class WatchHarness:
     """A `StandstillWatch` on one partition, with a count of its change callbacks."""
 
     def __init__(self) -> None:
-        self.bench = ProcessingHarness()
+        self.processing = ProcessingHarness()
         self.changes = 0
-        self.watch = StandstillWatch(self.bench.log, self.bench.ledger, self.bench.clock, self.changed)
+        self.watch = StandstillWatch(
+            self.processing.log, self.processing.ledger, self.processing.clock, self.changed
+        )
 
     def changed(self) -> None:
         self.changes += 1
@@ -32,7 +34,7 @@ class WatchHarness:
     async def check_after(self, *pauses_ms: int) -> dict[int, str]:
         """Run the watch after each pause and return the stuck partitions."""
         for pause_ms in pauses_ms:
-            self.bench.clock.ms += pause_ms
+            self.processing.clock.ms += pause_ms
             await self.watch.check()
         return self.watch.stuck
 
@@ -40,15 +42,15 @@ class WatchHarness:
 async def harness_with_pending_records() -> WatchHarness:
     """Return a harness whose log has two undecided records."""
     harness = WatchHarness()
-    harness.bench.partition.create(event_spec())
-    await harness.bench.append_partition_commands()
+    harness.processing.partition.create(event_spec())
+    await harness.processing.append_partition_commands()
     return harness
 
 
 async def test_repeated_failure_at_one_record_is_reported_once_with_the_remedy():
     harness = await harness_with_pending_records()
     harness.watch.record_failure(0, Unavailable("the first error"))
-    assert await harness.check_after(0, AFTER_MS - 1) == {}
+    assert await harness.check_after(0, STANDSTILL_MS - 1) == {}
     harness.watch.record_failure(0, Unavailable("the server crashed"))
     with captured() as lines:
         stuck = await harness.check_after(1, 1_000)
@@ -63,8 +65,8 @@ async def test_report_is_cleared_once_the_partition_advances():
     harness.watch.record_failure(0, Unavailable("the server crashed"))
     await harness.check_after(0)
     harness.watch.record_failure(0, Unavailable("the server crashed"))
-    assert await harness.check_after(AFTER_MS)
-    await harness.bench.run_until_decided(await harness.bench.processor(), 0)
+    assert await harness.check_after(STANDSTILL_MS)
+    await harness.processing.run_until_decided(await harness.processing.processor(), 0)
     with captured() as lines:
         assert await harness.check_after(0) == {}
     assert [line["message"] for line in lines] == ["partition_moves_again"]
@@ -74,20 +76,20 @@ async def test_report_is_cleared_once_the_partition_advances():
 async def test_idle_partition_is_not_reported_after_a_transient_failure():
     harness = await harness_with_pending_records()
     harness.watch.record_failure(0, Unavailable("a failover"))
-    await harness.bench.run_until_decided(await harness.bench.processor(), 1)
-    assert await harness.check_after(0, AFTER_MS, AFTER_MS) == {}
+    await harness.processing.run_until_decided(await harness.processing.processor(), 1)
+    assert await harness.check_after(0, STANDSTILL_MS, STANDSTILL_MS) == {}
 
 
 async def test_ledger_outage_restarts_the_standstill_timer():
     harness = await harness_with_pending_records()
     harness.watch.record_failure(0, Unavailable("no primary"))
     await harness.check_after(0)
-    original_head, harness.bench.ledger.head = harness.bench.ledger.head, unavailable_head
-    assert await harness.check_after(AFTER_MS, AFTER_MS) == {}
-    harness.bench.ledger.head = original_head
+    original_head, harness.processing.ledger.head = harness.processing.ledger.head, unavailable_head
+    assert await harness.check_after(STANDSTILL_MS, STANDSTILL_MS) == {}
+    harness.processing.ledger.head = original_head
     await harness.check_after(0)
     harness.watch.record_failure(0, Unavailable("the server crashed"))
-    assert await harness.check_after(AFTER_MS - 1) == {}
+    assert await harness.check_after(STANDSTILL_MS - 1) == {}
     assert await harness.check_after(1)
 
 
@@ -95,7 +97,7 @@ async def test_single_failure_is_not_reported():
     """The next owner may be cut off from the ledger. Skipping the record would lose a valid request."""
     harness = await harness_with_pending_records()
     harness.watch.record_failure(0, Unavailable("a failover"))
-    assert await harness.check_after(0, AFTER_MS, AFTER_MS) == {}
+    assert await harness.check_after(0, STANDSTILL_MS, STANDSTILL_MS) == {}
 
 
 async def unavailable_head(_: int) -> None:

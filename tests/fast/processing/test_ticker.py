@@ -13,8 +13,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import Partition, category, event_spec
-from tests.support.domain.random_commands import ENDS_S
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type
+from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.failing_database import FailingDatabase
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.ticker import decide, status
@@ -63,7 +63,7 @@ async def test_event_is_ended_once_after_its_end_time():
     harness = ProcessingHarness()
     event = harness.partition.create(event_spec())
     await decide(harness, await harness.append_partition_commands())
-    harness.clock.ms += ENDS_S * 1000 + 1
+    harness.clock.ms += UNTIL_EVENT_END_S * 1000 + 1
     assert await harness.ticker().tick() == 1
     await decide(harness, 2)
     view = await harness.ledger.event(event)
@@ -178,7 +178,10 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     harness.partition.submit(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)),
-        categories=(category("std"), category("dinner", "dinner", addon_to=(), price_minor=900)),
+        categories=(
+            make_ticket_type("std"),
+            make_ticket_type("dinner", "dinner", addon_to=(), price_minor=900),
+        ),
         payment=PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7)),
         waitlist=Waitlist(5),
     )

@@ -6,7 +6,7 @@ lists the ways to get a ticket.
 """
 
 from tests.support.matrix.axes import DRAWS, Way
-from tests.support.simulator.operations import NOT_PLAYED, PLAYED_BY_CLIENTS, api_router, names_in
+from tests.support.simulator.operations import SIMULATED_OPERATIONS, SKIPPED_OPERATIONS, api_router, names_in
 from veltrix.lab.simulator.errands import script
 from veltrix.lab.simulator.explore import FEATURES
 from veltrix.web.operations import Idempotency
@@ -30,7 +30,7 @@ WAYS_BY_ERRAND_OR_FEATURE = {
 
 def test_every_changing_operation_is_simulated_or_has_a_reason():
     """An operation that gives out tickets, moves money or sends mail needs a step in
-    lab/simulator/errands.toml. Any other needs a reason in `NOT_PLAYED`."""
+    lab/simulator/errands.toml. Any other needs a reason in `SKIPPED_OPERATIONS`."""
     changing = {
         operation.name
         for route in api_router().endpoints
@@ -40,7 +40,7 @@ def test_every_changing_operation_is_simulated_or_has_a_reason():
         and operation.idempotency is not Idempotency.READ_ONLY
     }
     in_errands = {step.call for name in script().errands for step in script().steps(name)}
-    assert changing - in_errands - names_in(PLAYED_BY_CLIENTS) == names_in(NOT_PLAYED)
+    assert changing - in_errands - names_in(SIMULATED_OPERATIONS) == names_in(SKIPPED_OPERATIONS)
 
 
 def test_every_way_to_a_ticket_is_simulated():

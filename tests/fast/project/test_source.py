@@ -100,7 +100,7 @@ def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
     return findings
 
 
-def report(findings: list[str]) -> None:
+def fail_on_findings(findings: list[str]) -> None:
     """Fail the test if there are findings, listing one per line."""
     if findings:
         pytest.fail("\n".join(findings), pytrace=False)
@@ -108,11 +108,11 @@ def report(findings: list[str]) -> None:
 
 def test_core_packages_use_system_resources_only_through_adapters(findings_by_rule):
     """Core packages must not use clocks, randomness, threads, the environment or files directly."""
-    report(findings_by_rule["outside world"])
+    fail_on_findings(findings_by_rule["outside world"])
 
 
 def test_modules_have_docstrings(findings_by_rule):
-    report(findings_by_rule["docstrings"])
+    fail_on_findings(findings_by_rule["docstrings"])
 
 
 def test_objects_get_their_dependencies_through_the_constructor(findings_by_rule):
@@ -126,7 +126,7 @@ def test_objects_get_their_dependencies_through_the_constructor(findings_by_rule
         for path in LATE_BINDING
         if not any(finding.startswith(path) for finding in late)
     ]
-    report(findings)
+    fail_on_findings(findings)
 
 
 def test_files_are_short():
@@ -138,7 +138,7 @@ def test_files_are_short():
     long = {path: lines for path, lines in lengths.items() if lines > rules.FILE_LINES_MAX}
     findings = [f"{path}: {lines} lines" for path, lines in long.items() if not LONG_FILES.get(path)]
     findings += [f"{path}: its exemption is needless" for path in LONG_FILES if path not in long]
-    report(findings)
+    fail_on_findings(findings)
 
 
 def test_functions_are_short(findings_by_rule):
@@ -146,13 +146,13 @@ def test_functions_are_short(findings_by_rule):
     long = {finding.partition(": ")[0]: finding for finding in findings_by_rule["long functions"]}
     findings = [f"{finding} lines" for key, finding in long.items() if not LONG_FUNCTIONS.get(key)]
     findings += [f"{key}: its exemption is needless" for key in LONG_FUNCTIONS if key not in long]
-    report(findings)
+    fail_on_findings(findings)
 
 
 def test_shared_code_is_in_support():
     """Tests import only from tests/support and tests/payment_doubles, so that any test file can be moved."""
     foreign = re.compile(r"^\s*(?:from|import) (tests\.(?!support\b|payment_doubles\b)[\w.]+)", re.MULTILINE)
-    report(
+    fail_on_findings(
         [
             f"{below_root(path)}: imports {module}"
             for path in python_files("tests")
@@ -176,16 +176,16 @@ def test_every_test_is_in_a_suite():
             for path in python_files("tests/support/conformance/suites")
             if f".suites.{path.stem} import *" not in sources
         ]
-    report(findings)
+    fail_on_findings(findings)
 
 
 def test_every_test_name_has_at_least_three_words(findings_by_rule):
-    report(findings_by_rule["claims"])
+    fail_on_findings(findings_by_rule["claims"])
 
 
 def test_every_exemption_says_why(findings_by_rule):
     """Each lint or type exemption has its reason in the same comment."""
-    report(findings_by_rule["exemptions"])
+    fail_on_findings(findings_by_rule["exemptions"])
 
 
 def test_pages_work_under_a_path_prefix():
@@ -202,12 +202,12 @@ def test_pages_work_under_a_path_prefix():
                 f"{below_root(path)}: add {attribute} to URL_ATTRIBUTES in public_path.py"
                 for attribute in names
             ]
-    report(findings)
+    fail_on_findings(findings)
 
 
 def test_no_file_names_a_package_registry():
     """Users choose where packages come from: no committed file names a registry's host."""
-    report(
+    fail_on_findings(
         [
             f"{below_root(path)}:{finding}"
             for path in committed_files()
@@ -219,7 +219,7 @@ def test_no_file_names_a_package_registry():
 def test_committed_files_are_small():
     """No package, recording or database was added by mistake."""
     sizes = {below_root(path): path.stat().st_size for path in committed_files()}
-    report(
+    fail_on_findings(
         [
             f"{name}: {size:,} bytes"
             for name, size in sizes.items()

@@ -15,8 +15,8 @@ from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.records.idempotency import KIND
 
-KEY = {"idempotency-key": "order-1"}
-READER = {"scopes": ["read"], "label": "Website"}
+IDEMPOTENCY_HEADER = {"idempotency-key": "order-1"}
+READ_KEY_BODY = {"scopes": ["read"], "label": "Website"}
 
 
 def records_of(platform):
@@ -45,7 +45,7 @@ async def test_a_second_refund_under_one_key_is_refused():
         def refund(amount_minor):
             body = {"payment": payment, "amount_minor": amount_minor}
             return platform.organizer.post(
-                f"/v1/registrations/{registration}/refunds", json=body, headers=KEY
+                f"/v1/registrations/{registration}/refunds", json=body, headers=IDEMPOTENCY_HEADER
             )
 
         assert outcome(await refund(100)) == (200, "")
@@ -62,11 +62,15 @@ async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys()
         events, key = await open_dates(platform, [5, 5, 5]), new_idempotency_key()
         series = {"event": events[2], "rule": "FREQ=WEEKLY;COUNT=2"}
         booked = (await book(platform, booking(events[:2]), key)).json()["id"]
-        created = (await platform.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"]
+        created = (
+            await platform.organizer.post("/v1/series", json=series, headers=IDEMPOTENCY_HEADER)
+        ).json()["id"]
         forget_keys(platform)
         assert outcome(await book(platform, booking(events), key)) == (422, "key_reused")
         assert (await book(platform, booking(events[:2]), key)).json()["id"] == booked
-        assert (await platform.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"] == created
+        assert (await platform.organizer.post("/v1/series", json=series, headers=IDEMPOTENCY_HEADER)).json()[
+            "id"
+        ] == created
 
 
 @in_simulated_time
@@ -82,7 +86,7 @@ async def test_a_concurrent_repetition_waits_for_the_first_request():
 
         async def create(delay_s):
             await asyncio.sleep(delay_s)
-            return await platform.organizer.post("/v1/keys", json=READER, headers=KEY)
+            return await platform.organizer.post("/v1/keys", json=READ_KEY_BODY, headers=IDEMPOTENCY_HEADER)
 
         platform.access.add = add_slowly
         responses = await asyncio.gather(
@@ -102,10 +106,16 @@ async def test_retry_completes_a_request_with_an_unknown_outcome():
             raise OutcomeUnknown("the connection broke")
 
         platform.access.add = add_and_fail
-        assert (await platform.organizer.post("/v1/keys", json=READER, headers=KEY)).status_code == 503
-        other = await platform.organizer.post("/v1/keys", json={"scopes": ["admin"]}, headers=KEY)
+        assert (
+            await platform.organizer.post("/v1/keys", json=READ_KEY_BODY, headers=IDEMPOTENCY_HEADER)
+        ).status_code == 503
+        other = await platform.organizer.post(
+            "/v1/keys", json={"scopes": ["admin"]}, headers=IDEMPOTENCY_HEADER
+        )
         assert outcome(other) == (422, "key_reused")
-        secret = (await platform.organizer.post("/v1/keys", json=READER, headers=KEY)).json()["secret"]
+        secret = (
+            await platform.organizer.post("/v1/keys", json=READ_KEY_BODY, headers=IDEMPOTENCY_HEADER)
+        ).json()["secret"]
         assert (await platform.client(secret).get("/v1/events")).status_code == 200
         assert len(await platform.access.keys()) == 2
 
@@ -113,10 +123,16 @@ async def test_retry_completes_a_request_with_an_unknown_outcome():
 @in_simulated_time
 async def test_refusal_frees_the_key_and_json_formatting_is_ignored():
     async with simulated_platform() as platform:
-        assert (await platform.organizer.post("/v1/keys", json={"scopes": 1}, headers=KEY)).status_code == 422
-        assert outcome(await platform.organizer.post("/v1/keys", json=READER, headers=KEY)) == (200, "")
+        assert (
+            await platform.organizer.post("/v1/keys", json={"scopes": 1}, headers=IDEMPOTENCY_HEADER)
+        ).status_code == 422
+        assert outcome(
+            await platform.organizer.post("/v1/keys", json=READ_KEY_BODY, headers=IDEMPOTENCY_HEADER)
+        ) == (200, "")
         respelled = '{ "label": "Website",\n "scopes": ["read"] }'
-        assert outcome(await platform.organizer.post("/v1/keys", content=respelled, headers=KEY)) == (
+        assert outcome(
+            await platform.organizer.post("/v1/keys", content=respelled, headers=IDEMPOTENCY_HEADER)
+        ) == (
             200,
             "true",
         )
@@ -127,18 +143,18 @@ async def test_a_late_repetition_does_not_undo_a_later_change():
     """The retry returns the current state, and does not recreate a deleted resource."""
     async with simulated_platform() as platform:
         client = platform.organizer
-        await client.put("/v1/branding", json={"name": "First"}, headers=KEY)
+        await client.put("/v1/branding", json={"name": "First"}, headers=IDEMPOTENCY_HEADER)
         await client.put("/v1/branding", json={"name": "Second"})
-        assert (await client.put("/v1/branding", json={"name": "First"}, headers=KEY)).json()[
+        assert (await client.put("/v1/branding", json={"name": "First"}, headers=IDEMPOTENCY_HEADER)).json()[
             "name"
         ] == "Second"
         for path, body, name in (
-            ("/v1/keys", READER, "key"),
+            ("/v1/keys", READ_KEY_BODY, "key"),
             ("/v1/endpoints", {"url": "https://a.example"}, "endpoint"),
         ):
-            created = (await client.post(path, json=body, headers=KEY)).json()[name]["id"]
+            created = (await client.post(path, json=body, headers=IDEMPOTENCY_HEADER)).json()[name]["id"]
             assert (await client.delete(f"{path}/{created}")).status_code == 204
-            assert (await client.post(path, json=body, headers=KEY)).status_code == 404
+            assert (await client.post(path, json=body, headers=IDEMPOTENCY_HEADER)).status_code == 404
 
 
 @in_simulated_time
@@ -147,7 +163,7 @@ async def test_idempotency_key_is_scoped_to_its_caller():
     async with simulated_platform() as platform:
         colleague = platform.client(await platform.new_key("admin"))
         created = [
-            await client.post("/v1/keys", json=READER, headers=KEY)
+            await client.post("/v1/keys", json=READ_KEY_BODY, headers=IDEMPOTENCY_HEADER)
             for client in (platform.organizer, colleague)
         ]
         assert created[0].json()["secret"] != created[1].json()["secret"]
@@ -155,9 +171,14 @@ async def test_idempotency_key_is_scoped_to_its_caller():
         for name in "Ada", "Bo":
             link = (await platform.register(event, person(name))).json()["link"]
             path, body = f"/v1/registrations/{link}/address", {"email": f"{name}@example.net"}
-            assert outcome(await platform.public.post(path, json=body, headers=KEY)) == (204, "")
+            assert outcome(await platform.public.post(path, json=body, headers=IDEMPOTENCY_HEADER)) == (
+                204,
+                "",
+            )
         for email in "ada@example.org", "ada@example.org", "bo@example.org":
-            assert outcome(await platform.public.post("/v1/tickets", json={"email": email}, headers=KEY)) == (
+            assert outcome(
+                await platform.public.post("/v1/tickets", json={"email": email}, headers=IDEMPOTENCY_HEADER)
+            ) == (
                 204,
                 "",
             )
@@ -169,7 +190,7 @@ async def test_records_expire_and_registering_stores_none():
     async with simulated_platform() as platform:
         await platform.register(await platform.open_event())
         assert records_of(platform) == []
-        await platform.organizer.put("/v1/branding", json={"name": "Acme"}, headers=KEY)
+        await platform.organizer.put("/v1/branding", json={"name": "Acme"}, headers=IDEMPOTENCY_HEADER)
         await platform.public.post("/v1/tickets", json={"email": "ada@example.org"})
         await advance_hours(hours=24 * limits.PUBLIC_IDEMPOTENCY_KEY_DAYS + 1, retries=1)
         assert len(records_of(platform)) == 1

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.support.imports.files import LIST, ROOM, send
+from tests.support.imports.files import CAPACITY_100, TWO_ATTENDEES_CSV, send
 from tests.support.imports.sheets import column
 from tests.support.platform import running_platform, until
 from veltrix.adapters.memory import MemoryDocuments
@@ -32,7 +32,7 @@ async def test_lock_is_exclusive_across_processes(processes):
     async def work(process):
         nonlocal working, peak
         async with process.hold("acme", "list") as lease:
-            assert not lease.lost
+            assert not lease.lost_count
             working += 1
             peak = max(peak, working)
             await asyncio.sleep(0)
@@ -64,12 +64,12 @@ async def test_expired_lock_is_taken_over_and_its_holder_notices(processes, monk
 
 async def test_import_fails_every_row_if_the_lock_store_is_unavailable(monkeypatch):
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**CAPACITY_100)
 
         async def fail(*_):
             raise Unavailable("documents.db is gone")
 
         monkeypatch.setattr(platform.documents, "document", fail)
-        rows, last = await send(platform, event, LIST)
+        rows, last = await send(platform, event, TWO_ATTENDEES_CSV)
         assert column(rows, "result") == ["failed"] * 2, rows
         assert last["summary"]["failed"] == 2

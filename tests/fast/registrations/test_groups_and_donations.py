@@ -23,12 +23,16 @@ from veltrix.domain.rules.billing import charged_to
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
-def priced(key, euros, **overrides):
+def ticket_type(key, euros, **overrides):
     price = {"amount_minor": euros * 100, "currency": "EUR"}
     return {"key": key, "title": key.title(), "price": price} | overrides
 
 
-SINGLE, TABLE, GIFT = priced("std", 30), priced("table", 100, admits=4), priced("gift", 10, admits=0)
+SINGLE, TABLE, GIFT = (
+    ticket_type("std", 30),
+    ticket_type("table", 100, admits=4),
+    ticket_type("gift", 10, admits=0),
+)
 GALA = {
     "pools": [{"key": "main", "capacity": 8}],
     "categories": [SINGLE, TABLE, GIFT],
@@ -163,7 +167,7 @@ def test_a_donor_is_thanked_and_not_invited():
 async def test_buyers_read_that_a_sale_is_final(euros):
     """A free event needs no terms."""
     async with running_platform() as platform:
-        event = await platform.open_event(returning=False, categories=[priced("std", euros)])
+        event = await platform.open_event(returning=False, categories=[ticket_type("std", euros)])
         assert ("Tickets cannot be cancelled." in await details(platform, event, "n.std=1")) == bool(euros)
 
 

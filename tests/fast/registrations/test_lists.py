@@ -17,12 +17,12 @@ from veltrix.spreadsheets.csv_writer import csv_line
 from veltrix.web.cursors import encode_cursor, parse_cursor
 from veltrix.web.problems import Problem
 
-BIG = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
+FIVE_SEATS_WITH_WAITLIST = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
 
 
 async def create_filled_event(platform, count=7, **changes):
     """Create an event with `count` registrations, and cancel the first."""
-    event = await platform.open_event(**BIG | changes)
+    event = await platform.open_event(**FIVE_SEATS_WITH_WAITLIST | changes)
     created = [(await platform.register(event, person(f"P{number}"))).json() for number in range(count)]
     await platform.public.post(f"/v1/registrations/{created[0]['link']}/cancel")
     return event, created

@@ -11,7 +11,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails, running_console
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.shop import eventually
 from tests.support.payments.transfers import TERMS
 from tests.support.platform import EVENT, notices_of, person, running_platform
@@ -22,7 +22,7 @@ from tests.support.series.priced_dates import PRICED
 CORRECT_EMAIL = "ada@example.com"
 CORRECTION = {"contact": {"email": CORRECT_EMAIL}}
 FULL_REFUND_TERMS = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
-STRANGER_ACCOUNT = {"account_holder": "Ada", "iban": OTHER}
+STRANGER_ACCOUNT = {"account_holder": "Ada", "iban": OTHER_IBAN}
 
 
 async def status_of(platform, link):

@@ -17,7 +17,7 @@ from veltrix.ports.people_search import ReportQuery
 from veltrix.registrations.people_index import PeopleIndex
 
 
-async def report(platform, event, language="en", **query):
+async def fetch_report(platform, event, language="en", **query):
     response = await platform.organizer.get(
         f"/v1/events/{event}/report", params=query, headers={"accept-language": language}
     )
@@ -45,18 +45,18 @@ async def test_answer_counts_separate_unpaid_and_waitlisted_and_omit_cancelled()
             f"/v1/registrations/{registrations[0]['id']}/payments", json={"amount_minor": 16400}
         )
         assert paid.status_code == 200, paid.text
-        body = await report(platform, event)
+        body = await fetch_report(platform, event)
         assert answer_counts(body, "diet") == {"all": (1, 1, 1), "vegan": (2, 1, 0)}
         assert answer_counts(body, "allergies") == {"Nüsse": (2, 1, 0)}
         assert answer_counts(body, "car") == {"true": (1, 0, 0), "false": (0, 0, 1)}
         beds = next(item for item in body["questions"] if item["question"] == "beds")
         assert (beds["sum"], beds["unanswered"]["places"]) == (3.5, 1)
-        with_dinner = await report(platform, event, category="dinner")
+        with_dinner = await fetch_report(platform, event, category="dinner")
         assert answer_counts(with_dinner, "diet") == {"all": (0, 0, 0), "vegan": (1, 0, 0)}
         await platform.organizer.post(
             f"/v1/registrations/{registrations[1]['id']}/cancel"
         )  # Dora gets the place
-        body = await report(platform, event, "de")
+        body = await fetch_report(platform, event, "de")
         assert answer_counts(body, "diet") == {"all": (2, 2, 0), "vegan": (1, 0, 0)}
         diet = body["questions"][0]
         assert (diet["label"], [item["label"] for item in diet["answers"]]) == (
@@ -77,7 +77,7 @@ async def test_report_sums_the_tax_of_ticket_parts_with_different_rates():
         )
         for name in ("Ada", "Bob"):
             await platform.register(event, person(name))
-        (sold,) = (await report(platform, event))["tickets"]
+        (sold,) = (await fetch_report(platform, event))["tickets"]
         assert (sold["amount_minor"], sold["tax_minor"]) == (28080, 2 * (1900 + 140))
         assert "Includes VAT." in (await platform.public.get(f"/e/{event}", follow_redirects=True)).text
 
@@ -94,7 +94,7 @@ async def test_sales_are_counted_by_ticket_and_day():
         ]
         for number in (4, 0):
             await platform.organizer.post(f"/v1/registrations/{registrations[number]['id']}/cancel")
-        body = await report(platform, event)
+        body = await fetch_report(platform, event)
         standard, dinner = body["tickets"]
         assert (standard["places"], standard["waiting"], standard["returned"]) == (3, 0, 1)
         assert (standard["amount_minor"], standard["tax_minor"]) == (35700, 5700)
@@ -111,9 +111,9 @@ async def test_erased_person_counts_as_a_ticket_without_answers():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENT)
         await platform.register(event, order_with_diet("Ada", "vegan", allergies="Rare"))
-        assert answer_counts(await report(platform, event), "allergies") == {"Rare": (1, 1, 0)}
+        assert answer_counts(await fetch_report(platform, event), "allergies") == {"Rare": (1, 1, 0)}
         await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-        body = await report(platform, event)
+        body = await fetch_report(platform, event)
         assert answer_counts(body, "allergies") == {}
         assert (body["tickets"][0]["places"], body["questions"][0]["unanswered"]["places"]) == (1, 1)
 

@@ -28,7 +28,7 @@ def release(request):
 
 
 @pytest.fixture(scope="module", params=["embedded", "cluster"])
-def answers(request, release) -> Responses:
+def recorded_responses(request, release) -> Responses:
     """Return the release's recorded responses for each deployment mode."""
     return release.answers(request.param)
 
@@ -54,12 +54,12 @@ def registrations_of(answers: Responses, name: str) -> list[Any]:
     return [view["registration"] for view in views if view["contact"]["name"] == name]
 
 
-def test_every_get_operation_has_a_successful_recorded_response(release, answers):
+def test_every_get_operation_has_a_successful_recorded_response(release, recorded_responses):
     earlier = RELEASES[: RELEASES.index(release) + 1]
     offered = "".join((known.folder / "offered.txt").read_text("utf-8") for known in earlier)
     paths = re.findall(r"^operation GET (\S+)$", offered, flags=re.MULTILINE)
     assert "/v1/payouts/{payout}/file" in paths
-    assert unanswered(paths, answers) == []
+    assert unanswered(paths, recorded_responses) == []
 
 
 def test_only_a_successful_response_at_the_exact_path_covers_an_operation():
@@ -72,84 +72,86 @@ def test_only_a_successful_response_at_the_exact_path_covers_an_operation():
     assert unanswered(paths, answers) == ["/v1/events/{event}"]
 
 
-def test_recording_has_a_provider_account_with_fees_a_dispute_and_a_payout(answers):
-    assert [account["provider"] for account in bodies(answers, "payment-account")] == ["stripe"]
-    payments = items(answers, "events/*/online-payments")
+def test_recording_has_a_provider_account_with_fees_a_dispute_and_a_payout(recorded_responses):
+    assert [account["provider"] for account in bodies(recorded_responses, "payment-account")] == ["stripe"]
+    payments = items(recorded_responses, "events/*/online-payments")
     assert {payment["state"] for payment in payments} >= {"open", "paid"}
     assert any(payment["fee_minor"] for payment in payments)
     assert any(payment["disputed"] for payment in payments)
-    (payout,) = bodies(answers, "payouts/*")
+    (payout,) = bodies(recorded_responses, "payouts/*")
     assert {part["kind"] for part in payout["parts"]} >= {"payment", "refund", "dispute"}
     assert payout["rest_minor"] == 0
 
 
-def test_recording_has_online_refunds_in_every_state(answers):
-    payments = items(answers, "events/*/online-payments")
+def test_recording_has_online_refunds_in_every_state(recorded_responses):
+    payments = items(recorded_responses, "events/*/online-payments")
     states = {refund["state"] for payment in payments for refund in payment["refunds"]}
     assert states == {"requested", "on_its_way", "done", "failed"}
 
 
-def test_recording_has_an_open_and_a_sent_refund_file(answers):
-    files = items(answers, "events/*/refund-files")
+def test_recording_has_an_open_and_a_sent_refund_file(recorded_responses):
+    files = items(recorded_responses, "events/*/refund-files")
     assert sorted(file["state"] for file in files) == ["open", "sent"]
-    (document,) = bodies(answers, "events/*/refund-files/*")
+    (document,) = bodies(recorded_responses, "events/*/refund-files/*")
     assert document["CstmrCdtTrfInitn"][0]["GrpHdr"][0]["CtrlSum"] == [f"{PRICE_MINOR / 100:.2f}"]
 
 
 @pytest.mark.parametrize("name", ["Cora Course", "Carl Course"])
-def test_recording_has_a_paid_course_with_one_valid_invoice(answers, name):
-    (course,) = [series for series in items(answers, "series") if series["only_together"]]
-    dates = {date["event"] for date in items(answers, f"series/{course['id']}/dates")}
-    registrations = registrations_of(answers, name)
+def test_recording_has_a_paid_course_with_one_valid_invoice(recorded_responses, name):
+    (course,) = [series for series in items(recorded_responses, "series") if series["only_together"]]
+    dates = {date["event"] for date in items(recorded_responses, f"series/{course['id']}/dates")}
+    registrations = registrations_of(recorded_responses, name)
     assert {registration["event"] for registration in registrations} == dates
     assert [registration["payment"]["paid_minor"] for registration in registrations] == [PRICE_MINOR] * 3
-    invoices = items(answers, f"registrations/{registrations[0]['id']}/invoices")
+    invoices = items(recorded_responses, f"registrations/{registrations[0]['id']}/invoices")
     cancelled = {invoice["about"] for invoice in invoices if invoice["cancels"]}
     valid = [invoice for invoice in invoices if not invoice["cancels"] and invoice["number"] not in cancelled]
     assert [invoice["total_minor"] for invoice in valid] == [3 * PRICE_MINOR]
 
 
-def test_recording_has_a_rebooking_that_moved_its_payment(answers):
-    registrations = registrations_of(answers, "Chad Changer")
+def test_recording_has_a_rebooking_that_moved_its_payment(recorded_responses):
+    registrations = registrations_of(recorded_responses, "Chad Changer")
     paid = {registration["status"]: registration["payment"]["paid_minor"] for registration in registrations}
     assert paid == {"cancelled": 0, "confirmed": PRICE_MINOR}
     assert len({registration["event"] for registration in registrations}) == 2
 
 
-def test_recording_has_a_paid_ticket_transfer(answers):
+def test_recording_has_a_paid_ticket_transfer(recorded_responses):
     (previous_holder,), (new_holder,) = (
-        registrations_of(answers, "Gus Giver"),
-        registrations_of(answers, "Tara Taker"),
+        registrations_of(recorded_responses, "Gus Giver"),
+        registrations_of(recorded_responses, "Tara Taker"),
     )
     assert [seat.get("passed_on", False) for seat in previous_holder["seats"]] == [False, True]
     assert (new_holder["status"], new_holder["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
 
 
-def test_recording_has_a_partly_used_pass(answers):
-    passes = bodies(answers, "registrations/*/visits")
+def test_recording_has_a_partly_used_pass(recorded_responses):
+    passes = bodies(recorded_responses, "registrations/*/visits")
     assert {(visit_pass["visits"], visit_pass["used"], visit_pass["left"]) for visit_pass in passes} == {
         (5, 2, 3)
     }
 
 
-def test_recording_has_an_invoice_cancelled_in_a_later_month(answers):
-    invoices = items(answers, "registrations/*/invoices")
+def test_recording_has_an_invoice_cancelled_in_a_later_month(recorded_responses):
+    invoices = items(recorded_responses, "registrations/*/invoices")
     first, cancellation, second = max(
-        (body["items"] for body in bodies(answers, "registrations/*/invoices")),
+        (body["items"] for body in bodies(recorded_responses, "registrations/*/invoices")),
         key=lambda documents: len({document["date"][:7] for document in documents}),
     )
     assert [document["cancels"] for document in (first, cancellation, second)] == [False, True, False]
     assert first["date"][:7] < cancellation["date"][:7] == second["date"][:7]
     assert (first["total_minor"], second["total_minor"]) == (2 * PRICE_MINOR, PRICE_MINOR)
     for file_format in ("pdf", "xml"):
-        documents = bodies(answers, f"registrations/*/invoices/*/{file_format}")
+        documents = bodies(recorded_responses, f"registrations/*/invoices/*/{file_format}")
         assert len(documents) == len(invoices)
         assert any(f"{3 * PRICE_MINOR / 100:.2f}" in str(document) for document in documents)
 
 
-def test_refund_differing_by_one_cent_is_reported(answers):
+def test_refund_differing_by_one_cent_is_reported(recorded_responses):
     recorded = {
-        request: response for request, response in answers.items() if "/online-payments" in request.path
+        request: response
+        for request, response in recorded_responses.items()
+        if "/online-payments" in request.path
     }
     changed = copy.deepcopy(recorded)
     refunds = [refund for item in items(changed, "events/*/online-payments") for refund in item["refunds"]]

@@ -10,9 +10,9 @@ from __future__ import annotations
 import pytest
 
 from tests.support.domain.partition import (
-    category,
     dummy_payload,
     event_spec,
+    make_ticket_type,
     text,
     under_rules,
     with_capacity,
@@ -31,9 +31,11 @@ def test_swapping_add_ons_of_equal_price_keeps_the_invoice(version):
     `addon_to=()` makes a workshop an add-on to any ticket. It is ticket number 2 of the order.
     """
     partition = under_rules(version)
-    workshops = [category(key, price_minor=4000, addon_to=(), group="noon") for key in ("knots", "radar")]
+    workshops = [
+        make_ticket_type(key, price_minor=4000, addon_to=(), group="noon") for key in ("knots", "radar")
+    ]
     event = partition.create(
-        event_spec(categories=(category("std"), *workshops), payment=PaymentTerms(at_door=True))
+        event_spec(categories=(make_ticket_type("std"), *workshops), payment=PaymentTerms(at_door=True))
     )
     order = partition.registered(
         event, addons=((0, "knots"),), invoice=InvoiceWish("A-", "en", dummy_payload("cmd_1"))
@@ -49,7 +51,9 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     lists = (CheckInList("day-1", text("Saturday"), ("std",)),)
     event = partition.create(
-        event_spec(categories=(category("std"), category("sun")), check_in_lists=lists).with_days(days)
+        event_spec(
+            categories=(make_ticket_type("std"), make_ticket_type("sun")), check_in_lists=lists
+        ).with_days(days)
     )
     partition.submit(CancelDay("day-2", refund=False), event)
     assert (
@@ -61,7 +65,8 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
 def test_ticket_type_may_use_seven_pools(version):
     """Rules version 11 allowed at most five pools per ticket type."""
     spec = event_spec(
-        pools=tuple(PoolSpec(key, capacity=1) for key in "abcdefg"), categories=(category("std", *"abcdefg"),)
+        pools=tuple(PoolSpec(key, capacity=1) for key in "abcdefg"),
+        categories=(make_ticket_type("std", *"abcdefg"),),
     )
     assert (
         under_rules(version).submit(CreateEvent(spec, "key")).decision.refusal
@@ -74,7 +79,7 @@ def test_capacity_of_a_cancelled_day_does_not_limit_sales(version):
     partition = under_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     pools = PoolSpec("day-1", capacity=1), PoolSpec("day-2", capacity=2)
-    spec = event_spec(pools=pools, categories=(category("std", "day-1", "day-2"),), waitlist=None)
+    spec = event_spec(pools=pools, categories=(make_ticket_type("std", "day-1", "day-2"),), waitlist=None)
     event = partition.create(spec.with_days(days))
     partition.submit(CancelDay("day-1", refund=False), event)
     assert sum(not partition.register(event).decision.refusal for _ in range(4)) == {11: 1, 12: 2}[version]

@@ -42,7 +42,7 @@ async def download_entry(platform, link):
     return icalendar.Calendar.from_ical((await platform.public.get(f"/r/{link}/calendar.ics")).text).events[0]
 
 
-async def update(platform, series, **body):
+async def update_later_dates(platform, series, **body):
     response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
     assert response.is_success, response.text
     await wait_for_series(platform, series)
@@ -79,14 +79,14 @@ async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
         assert_replaces(before[1:], [original])
         for name in ("Di", "Bo"):
             assert (await platform.register(events[1], person(name))).status_code == 201
-        await update(platform, series, event=events[1], patch={"venue": "Quay 12"})
+        await update_later_dates(platform, series, event=events[1], patch={"venue": "Quay 12"})
         changed = invitations(platform, "ada", "REQUEST")
         assert_replaces(changed, before)
         assert {entry["location"] for entry in changed} == {"Quay 12"}
         (guest_entry,) = invitations(platform, "cy", "REQUEST")
         assert guest_entry["uid"].startswith(f"{first['registration']['id']}-")
         assert files_for(platform, "bo") == []
-        await update(platform, series, event=events[1], what="cancel")
+        await update_later_dates(platform, series, event=events[1], what="cancel")
         cancelled = invitations(platform, "ada", "CANCEL")
         assert_replaces(cancelled, changed)
         assert {entry["status"] for entry in cancelled} == {"CANCELLED"}
@@ -118,7 +118,7 @@ async def test_many_entries_share_one_file(monkeypatch):
         events = [occurrence["event"] for occurrence in await dates(platform, series)]
         await book(platform, booking(events[:3]))
         (added,) = files_for(platform, "ada")
-        await update(platform, series, event=events[0], what="cancel")
+        await update_later_dates(platform, series, event=events[0], what="cancel")
         (removed,) = files_for(platform, "ada")
         assert (added["method"], removed["method"]) == ("PUBLISH", "PUBLISH")
         assert_replaces(removed.events, added.events)

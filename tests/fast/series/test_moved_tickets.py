@@ -31,7 +31,7 @@ from veltrix.domain.limits import NEWEST_RULES
 from veltrix.series.rebooking.job import RebookingJob
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-HALF = {"code": "HALF", "discount": {"percent": 50}}
+HALF_PRICE_CODE = {"code": "HALF", "discount": {"percent": 50}}
 DIET = {"key": "diet", "label": "Diet", "required": True, "scope": "seat"}
 
 
@@ -45,7 +45,7 @@ async def move(platform, link, event):
     return accepted(await post_as_holder(platform, link, "other-dates", event=event))["link"]
 
 
-async def refunds_of_returning(platform, link, indexes):
+async def cancel_tickets_in_turn(platform, link, indexes):
     """Cancel the tickets at `indexes` in turn. Return (refund, remaining total) in cents after each."""
     seats, sums = (await registration(platform, link))["seats"], []
     for index in indexes:
@@ -77,7 +77,7 @@ async def test_moved_and_unmoved_orders_get_the_same_refunds(seed):
     """Of two equal orders, one moves to earlier or later dates, whose terms and prices may differ."""
     random = Random(seed)
     async with running_platform() as platform:
-        _, events = await priced_series(platform, access_codes=[HALF], **random_terms(random))
+        _, events = await priced_series(platform, access_codes=[HALF_PRICE_CODE], **random_terms(random))
         origin, *targets = random.sample(events, random.randint(2, 3))
         count, code = random.randint(1, 3), random.choice([None, "HALF"])
         unmoved_link, moved_link = [
@@ -92,7 +92,7 @@ async def test_moved_and_unmoved_orders_get_the_same_refunds(seed):
         for target in targets:
             moved_link = accepted(await as_staff(platform, moved_link, "other-dates", event=target))["link"]
         indexes = random.sample(range(count), count)
-        assert await refunds_of_returning(platform, moved_link, indexes) == await refunds_of_returning(
+        assert await cancel_tickets_in_turn(platform, moved_link, indexes) == await cancel_tickets_in_turn(
             platform, unmoved_link, indexes
         )
 
@@ -106,7 +106,7 @@ async def test_refund_deadlines_of_the_purchase_count_from_the_new_date():
             await change_event(platform, event, refund_steps=[{"hours": 24, "percent": 50}])
         link = await move(platform, link, events[2])
         wall_clock.move_to((await platform.ledger.event(events[1])).event.spec.starts_ms())
-        assert await refunds_of_returning(platform, link, [0]) == [(4000, 0)]
+        assert await cancel_tickets_in_turn(platform, link, [0]) == [(4000, 0)]
 
 
 @pytest.mark.parametrize("seed", seeds(3, 20))
@@ -114,7 +114,7 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
     """A code's use counts on the date of purchase, and only cancelling an unmoved order frees it."""
     random = Random(seed)
     async with running_platform() as platform:
-        _, events = await priced_series(platform, access_codes=[HALF | {"uses": 2}])
+        _, events = await priced_series(platform, access_codes=[HALF_PRICE_CODE | {"uses": 2}])
         uses, orders = dict.fromkeys(events[:3], 0), []
         for step in range(16):
             event = random.choice(list(uses))
@@ -158,7 +158,7 @@ async def test_a_single_use_code_gives_one_ticket():
 async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
     async with running_platform() as platform:
         categories = [ticket_type("std", 4000), ticket_type("vip", 9000)]
-        _, events = await priced_series(platform, categories=categories, access_codes=[HALF])
+        _, events = await priced_series(platform, categories=categories, access_codes=[HALF_PRICE_CODE])
         link = await paid_order(platform, events[0], access_code="HALF", payment="at_door")
         link = await move(platform, await move(platform, link, events[1]), events[2])
         upgraded = accepted(await as_staff(platform, link, "move", seat=1, category="vip"))
@@ -195,7 +195,7 @@ async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target):
         link = await move(platform, link, events[1])
         moved = await registration(platform, link)
         assert (moved["status"], moved["seats"][0]["answers"]) == ("confirmed", {"diet": "vegan"})
-        assert await refunds_of_returning(platform, link, [0]) == [(4000, 4000)]
+        assert await cancel_tickets_in_turn(platform, link, [0]) == [(4000, 4000)]
 
 
 async def test_only_staff_can_move_to_a_pricier_unopened_closed_or_already_booked_date():
@@ -224,7 +224,7 @@ async def test_early_bird_tickets_move_to_the_next_price_step(rules):
         assert offers[0]["event"] == events[2 if rules == 12 else 1]
         link = await move(platform, link, offers[0]["event"])
         assert (await registration(platform, link))["payment"]["total_minor"] == 4500
-        assert await refunds_of_returning(platform, link, [0]) == [(1500, 3000)]
+        assert await cancel_tickets_in_turn(platform, link, [0]) == [(1500, 3000)]
 
 
 @pytest.mark.parametrize("step", ["_hold_seats", "_plan_departure", "_leave", "_join"])
@@ -241,7 +241,9 @@ async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monk
             return await run_step(*arguments)
 
         monkeypatch.setattr(RebookingJob, step, update_first)
-        assert await refunds_of_returning(platform, await move(platform, link, events[1]), [0]) == [(4000, 0)]
+        assert await cancel_tickets_in_turn(platform, await move(platform, link, events[1]), [0]) == [
+            (4000, 0)
+        ]
         assert (await registration(platform, link))["status"] == "cancelled"
 
 
@@ -256,7 +258,7 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
 
     async def scenario(simulation):
         platform, interrupted = simulation.platform, set()
-        _, (origin, target, *_) = await priced_series(platform, access_codes=[HALF])
+        _, (origin, target, *_) = await priced_series(platform, access_codes=[HALF_PRICE_CODE])
         for writes in range(1, 40):
             link = await paid_order(platform, origin, f"P{writes}", access_code="HALF")
             process = Process(simulation)
@@ -306,7 +308,7 @@ def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
         await simulation.wait_hours(1)
         assert await simulation.statuses(events[1]) == ["confirmed"]
         moved = await move(platform, await move(platform, second, events[3]), events[4])
-        await refunds_of_returning(platform, moved, [0])
+        await cancel_tickets_in_turn(platform, moved, [0])
         accepted(await as_staff(platform, third, "other-dates", event=events[4]))
         await asyncio.sleep(120)
         assert [page.refunded_minor for page in provider.pages.values()] == [3 * 3600 - 2 * 4000]

@@ -59,7 +59,7 @@ class Outage:
             await asyncio.sleep(RECOVERY_S)
 
 
-async def stages(platform):
+async def booking_stages(platform):
     records = await platform.service.features.bookings.coordinator.records.page("acme", 100)
     return {record.value.stage for record in records}
 
@@ -97,7 +97,7 @@ def test_booking_stays_atomic_after_a_kill_at_any_step():
                 return writes
             await asyncio.sleep(90)
             assert await simulation.taken(events) in ([writes - 1] * 3, [writes] * 3)
-            assert await stages(platform) <= {BookingStage.CONFIRMED, BookingStage.RELEASED}
+            assert await booking_stages(platform) <= {BookingStage.CONFIRMED, BookingStage.RELEASED}
             assert (await book(platform, body, key)).json()["state"] == "confirmed"
             assert await simulation.taken(events) == [writes] * 3
         pytest.fail("the request never ends")
@@ -114,7 +114,10 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
         events = await open_dates(platform, [1] * 3)
         async with Outage(simulation, part):
             assert (await book(platform, booking(events), key)).json()["state"] == "taking"
-        assert (await simulation.taken(events), await stages(platform)) == ([0] * 3, {BookingStage.RELEASED})
+        assert (await simulation.taken(events), await booking_stages(platform)) == (
+            [0] * 3,
+            {BookingStage.RELEASED},
+        )
         assert (await book(platform, booking(events), key)).json()["state"] == "confirmed"
         assert await simulation.taken(events) == [1] * 3
 
@@ -155,7 +158,7 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
             await append(envelope)
         await asyncio.sleep(1)
         assert await simulation.taken(events) == [taken] * 3
-        assert await stages(platform) == {BookingStage.CONFIRMED if taken else BookingStage.RELEASED}
+        assert await booking_stages(platform) == {BookingStage.CONFIRMED if taken else BookingStage.RELEASED}
 
     simulate(scenario, rules_version=10)
 
@@ -178,7 +181,10 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
         await simulation.wait_hours(3)
         monkeypatch.undo()
         await asyncio.sleep(RECOVERY_S)
-        assert (await simulation.taken(events), await stages(platform)) == ([0, 0], {BookingStage.RELEASED})
+        assert (await simulation.taken(events), await booking_stages(platform)) == (
+            [0, 0],
+            {BookingStage.RELEASED},
+        )
         assert mails(platform) == []
 
     simulate(scenario, rules_version=rules)

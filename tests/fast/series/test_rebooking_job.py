@@ -41,7 +41,7 @@ PRICED = TERMS | {"categories": EVENT["categories"], "returning": True}
 BOB = {"contact": person("Bob")["contact"]}
 
 
-async def paid_ticket(platform, seats=1, terms=None, **order):
+async def create_paid_order(platform, seats=1, terms=None, **order):
     """Register Ada and pay €25 per ticket. Return her link, her API path and all events."""
     _, events = await create_rebookable_series(platform, **PRICED | (terms or {}))
     created = (await platform.register(events[0], person("Ada", seats, payment="transfer", **order))).json()
@@ -54,7 +54,7 @@ async def rebook(platform, link, event):
     return await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
 
 
-async def sums(platform, link):
+async def status_and_amounts(platform, link):
     """Return the status, the total and the amount paid."""
     view = await registration(platform, link)
     return view["status"], view["payment"]["total_minor"], view["payment"]["paid_minor"]
@@ -79,11 +79,11 @@ async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fe
     Without refund steps, its refund is for the organizer to decide.
     """
     async with running_platform(partitions=3) as platform:
-        link, _, events = await paid_ticket(platform, 2, {"refund_steps": steps})
+        link, _, events = await create_paid_order(platform, 2, {"refund_steps": steps})
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
         new = (await rebook(platform, link, events[1])).json()["link"]
-        assert await sums(platform, link) == ("cancelled", fee_minor, 2500)
-        assert await sums(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, link) == ("cancelled", fee_minor, 2500)
+        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
 
 
 @both_rules
@@ -99,15 +99,15 @@ async def test_payments_with_and_without_a_reference_are_both_moved(rules):
                 f"/v1/registrations/{created['registration']['id']}/payments", json=payment
             )
         new = (await rebook(platform, created["link"], events[1])).json()["link"]
-        assert await sums(platform, created["link"]) == ("cancelled", 0, 0)
-        assert await sums(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, created["link"]) == ("cancelled", 0, 0)
+        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
 
 
 @pytest.mark.parametrize(("action", "body"), [("transfer", BOB), ("cancel", {"seat": 2})])
 async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch, action, body):
     """The new seats are released without a mail, and the holder can try again."""
     async with running_platform() as platform:
-        link, path, events = await paid_ticket(platform, 2)
+        link, path, events = await create_paid_order(platform, 2)
         before_leaving(monkeypatch, lambda: platform.organizer.post(f"{path}/{action}", json=body))
         assert (await rebook(platform, link, events[1])).status_code == 409
         listed = (await platform.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
@@ -124,7 +124,7 @@ async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeyp
     """Nothing is left to rebook, so no seat is taken."""
     register = Replacements.register
     async with running_platform(rules_version=rules) as platform:
-        link, path, events = await paid_ticket(platform)
+        link, path, events = await create_paid_order(platform)
 
         async def cancel_first(self, context, old, *arguments):
             assert (await platform.organizer.post(f"{path}/cancel", json=body)).is_success
@@ -138,7 +138,7 @@ async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeyp
 async def test_old_ticket_is_kept_if_the_target_is_cancelled_after_the_hold(monkeypatch):
     hold_seats = RebookingJob._hold_seats
     async with running_platform() as platform:
-        link, _, events = await paid_ticket(platform)
+        link, _, events = await create_paid_order(platform)
 
         async def cancel_afterwards(*arguments):
             new = await hold_seats(*arguments)
@@ -147,16 +147,16 @@ async def test_old_ticket_is_kept_if_the_target_is_cancelled_after_the_hold(monk
 
         monkeypatch.setattr(RebookingJob, "_hold_seats", cancel_afterwards)
         assert (await rebook(platform, link, events[1])).status_code == 409
-        assert await sums(platform, link) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, link) == ("confirmed", 2500, 2500)
 
 
 async def test_holder_can_rebook_again_if_the_target_was_cancelled_at_the_last_moment(monkeypatch):
     async with running_platform() as platform:
-        link, _, events = await paid_ticket(platform)
+        link, _, events = await create_paid_order(platform)
         before_leaving(monkeypatch, lambda: platform.organizer.post(f"/v1/events/{events[1]}/cancel"))
         stranded = (await rebook(platform, link, events[1])).json()["link"]
         new = (await rebook(platform, stranded, events[2])).json()["link"]
-        assert await sums(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
@@ -166,14 +166,14 @@ async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         before_leaving(monkeypatch, lambda: platform.organizer.post(path, json={"amount_minor": 2500}))
         new = (await rebook(platform, created["link"], events[1])).json()["link"]
-        assert await sums(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_job_retries_despite_errors_and_stop_requests_after_leaving_the_old_date(monkeypatch):
     submit, failures = SystemCommands.submit_named, [Problem("unknown_event")] * 10
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0)
     async with running_platform() as platform:
-        link, _, events = await paid_ticket(platform)
+        link, _, events = await create_paid_order(platform)
 
         async def fail_first(self, entry, command, about, name):
             if isinstance(command, JoinOccurrence) and failures:
@@ -183,13 +183,13 @@ async def test_job_retries_despite_errors_and_stop_requests_after_leaving_the_ol
 
         monkeypatch.setattr(SystemCommands, "submit_named", fail_first)
         new = (await rebook(platform, link, events[1])).json()["link"]
-        assert (failures, await sums(platform, new)) == ([], ("confirmed", 2500, 2500))
+        assert (failures, await status_and_amounts(platform, new)) == ([], ("confirmed", 2500, 2500))
 
 
 async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch):
     """The job was interrupted between leaving and joining, and the backup predates the job."""
     async with running_platform() as platform:
-        link, _, events = await paid_ticket(platform)
+        link, _, events = await create_paid_order(platform)
         backup = dict(platform.documents._documents)
         with monkeypatch.context() as patch:
             patch.setattr(RebookingJob, "_join", AsyncMock(return_value=None))
@@ -200,13 +200,13 @@ async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch)
         (job,) = await service.jobs.records.page("acme", 1)
         assert (await service.jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
         new = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
-        assert await sums(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
     """The backup has the job before its first step, and the log has the whole rebooking."""
     async with running_platform() as platform:
-        link, path, events = await paid_ticket(platform)
+        link, path, events = await create_paid_order(platform)
         backup = dict(platform.documents._documents)
         new = (await rebook(platform, link, events[1])).json()["link"]
         platform.documents._documents = backup
@@ -215,19 +215,19 @@ async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
             series_api_key("acme", "srs_1"), jobs.kinds["series-rebooking"], params, event=events[0]
         )
         assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        assert await sums(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
 
 
 async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
     async with running_platform() as platform:
-        link, path, events = await paid_ticket(platform)
+        link, path, events = await create_paid_order(platform)
         jobs, params = platform.service.jobs, LegacyParams(path.rpartition("/")[2], events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-date"], params, event=events[0]
         )
         assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
         new = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
-        assert (await sums(platform, link), await sums(platform, new)) == (
+        assert (await status_and_amounts(platform, link), await status_and_amounts(platform, new)) == (
             ("cancelled", 0, 0),
             ("confirmed", 2500, 2500),
         )
@@ -236,7 +236,7 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
 async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
     """The ticket has already been recreated at the new occurrence."""
     async with running_platform(rules_version=10) as platform:
-        link, path, events = await paid_ticket(platform, 2)
+        link, path, events = await create_paid_order(platform, 2)
         move = LegacyRebookingJob._move_payments
 
         async def transfer_afterwards(*arguments):
@@ -246,14 +246,14 @@ async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_l
         monkeypatch.setattr(LegacyRebookingJob, "_move_payments", transfer_afterwards)
         new = (await rebook(platform, link, events[1])).json()["link"]
         ticket = await platform.organizer.get(f"/v1/registrations/{received_id(path.rpartition('/')[2], 2)}")
-        assert await sums(platform, new) == ("confirmed", 5000, 5000)
+        assert await status_and_amounts(platform, new) == ("confirmed", 5000, 5000)
         assert ticket.json()["registration"]["status"] == "cancelled"
 
 
 async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
     """The bank will pay out the refund, so the new occurrence is held until it is paid."""
     async with running_platform() as platform:
-        link, path, events = await paid_ticket(platform)
+        link, path, events = await create_paid_order(platform)
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         assert (await platform.organizer.post(f"{path}/money-returns")).is_success
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
@@ -261,7 +261,7 @@ async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/refund-files", json={})).is_success
         assert "another one costs €25" in (await platform.public.get(f"/r/{link}/date")).text
         new = (await rebook(platform, link, events[1])).json()["link"]
-        assert await sums(platform, new) == ("held", 2500, 0)
+        assert await status_and_amounts(platform, new) == ("held", 2500, 0)
 
 
 @both_rules
@@ -288,7 +288,7 @@ async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
 async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, whole):
     async with running_platform(rules_version=rules) as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        _, path, events = await paid_ticket(
+        _, path, events = await create_paid_order(
             platform, invoice={"name": "Example Engines Ltd", "city": "London"}
         )
         assert (
@@ -324,7 +324,7 @@ def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
 async def test_resubmitted_form_does_not_reveal_the_next_holders_link():
     """The new registration has been transferred, so its link is another person's."""
     async with running_platform() as platform:
-        link, _, events = await paid_ticket(platform)
+        link, _, events = await create_paid_order(platform)
         new = (await rebook(platform, link, events[1])).json()["registration"]
         assert (await platform.organizer.post(f"/v1/registrations/{new}/transfer", json=BOB)).is_success
         assert (

@@ -22,7 +22,7 @@ from veltrix.schemas.recurrence_input import read_recurrence, written_rule
 from veltrix.series.recurrence_text import describe_recurrence
 from veltrix.texts import LANGUAGES
 
-FIRST = "2031-03-18T19:00"
+FIRST_START = "2031-03-18T19:00"
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -43,7 +43,7 @@ def test_rule_yields_exactly_count_dates(seed):
 
 def test_a_stored_series_keeps_its_dates():
     """Earlier releases did not count a first date that the rule does not select."""
-    stored = Recurrence(FIRST, "FREQ=WEEKLY;BYDAY=TH;COUNT=4")
+    stored = Recurrence(FIRST_START, "FREQ=WEEKLY;BYDAY=TH;COUNT=4")
     assert (len(starts_of(stored)), written_rule(stored, ZONE)) == (5, "FREQ=WEEKLY;BYDAY=TH;COUNT=5")
     assert read_recurrence(stored._replace(rule=written_rule(stored, ZONE)), ZONE) == stored
 
@@ -84,7 +84,7 @@ def test_exception_date_is_recognized_in_every_notation(seed):
 
 def test_exception_excludes_only_the_matching_start_time():
     """When daylight saving time skips 02:30, the exception may be given as 03:30."""
-    other = Recurrence(FIRST, "FREQ=DAILY;COUNT=2", ("2031-03-19T10:00",), ("2031-03-19T15:00",))
+    other = Recurrence(FIRST_START, "FREQ=DAILY;COUNT=2", ("2031-03-19T10:00",), ("2031-03-19T15:00",))
     assert len(starts_of(read_recurrence(other, ZONE))) == 3
     night = Recurrence("2031-03-29T02:30", "FREQ=DAILY;COUNT=2", without=("2031-03-30T01:30Z",))
     assert starts_of(read_recurrence(night, ZONE)) == ["2031-03-29T02:30"]
@@ -104,20 +104,20 @@ def test_exception_excludes_only_the_matching_start_time():
     ],
 )
 def test_unsupported_or_impossible_rule_is_rejected(rule):
-    assert list(validate_recurrence(read_recurrence(Recurrence(FIRST, rule), ZONE), ZONE))
+    assert list(validate_recurrence(read_recurrence(Recurrence(FIRST_START, rule), ZONE), ZONE))
 
 
 def test_equal_descriptions_mean_equal_dates():
     rng, rules = random.Random(1), {}
     for _ in range(1500):
-        rule = random_rule(rng, FIRST)
+        rule = random_rule(rng, FIRST_START)
         for language in LANGUAGES:
-            text = describe_recurrence(Recurrence(FIRST, rule), language)
+            text = describe_recurrence(Recurrence(FIRST_START, rule), language)
             rules.setdefault((language, text), set()).add(rule)
     shared = {frozenset(equivalent_rules) for equivalent_rules in rules.values() if len(equivalent_rules) > 1}
     assert len(shared) > 20
     for equivalent_rules in shared:
-        first = parse_rule(min(equivalent_rules), datetime.fromisoformat(FIRST), ZONE).dates[0]
+        first = parse_rule(min(equivalent_rules), datetime.fromisoformat(FIRST_START), ZONE).dates[0]
         assert (
             len({tuple(islice(parse_rule(rule, first, ZONE).dates, 12)) for rule in equivalent_rules}) == 1
         ), equivalent_rules
@@ -152,7 +152,7 @@ YEARLY;BYMONTH=11;BYDAY=TH;BYSETPOS=4 | Every year in November on the fourth Thu
 @pytest.mark.parametrize("row", DESCRIPTIONS.replace("\n  |", " |").strip().splitlines())
 def test_rule_is_described_in_english_german_and_french(row):
     rule, *expected = row.split(" | ")
-    recurrence = Recurrence(FIRST, f"FREQ={rule}")
+    recurrence = Recurrence(FIRST_START, f"FREQ={rule}")
     assert list(validate_recurrence(recurrence, ZONE)) == []
     texts = [describe_recurrence(recurrence, language) for language in ("en", "de", "fr")]
     assert [text.replace("\xa0", " ") for text in texts] == expected
@@ -160,9 +160,12 @@ def test_rule_is_described_in_english_german_and_french(row):
 
 def test_truncating_at_an_additional_date_does_not_extend_the_rule():
     """The rule ends before the added date."""
-    recurrence = Recurrence(FIRST, "COUNT=2;FREQ=WEEKLY", ("2031-06-01T10:00",))
-    assert starts_of(truncate_recurrence(recurrence, "2031-06-01T10:00", ZONE)) == [FIRST, "2031-03-25T19:00"]
-    assert starts_of(truncate_recurrence(recurrence, "2031-03-25T19:00", ZONE)) == [FIRST]
+    recurrence = Recurrence(FIRST_START, "COUNT=2;FREQ=WEEKLY", ("2031-06-01T10:00",))
+    assert starts_of(truncate_recurrence(recurrence, "2031-06-01T10:00", ZONE)) == [
+        FIRST_START,
+        "2031-03-25T19:00",
+    ]
+    assert starts_of(truncate_recurrence(recurrence, "2031-03-25T19:00", ZONE)) == [FIRST_START]
 
 
 async def test_exceptions_apply_after_the_series_is_rescheduled():
@@ -177,19 +180,19 @@ async def test_exceptions_apply_after_the_series_is_rescheduled():
         assert (await platform.organizer.patch(f"/v1/series/{series}", json=patch)).is_success
         await wait_for_series(platform, series)
         starts = [date["starts_at"] for date in await dates(platform, series)]
-        assert starts == [FIRST, "2031-03-26T18:00", "2031-04-23T18:00"]
+        assert starts == [FIRST_START, "2031-03-26T18:00", "2031-04-23T18:00"]
 
 
 @pytest.mark.parametrize("is_booked", [False, True])
 async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
     """The event is deleted, or closed if it has registrations."""
     async with running_platform() as platform:
-        ends = (datetime.fromisoformat(FIRST) + timedelta(hours=2)).isoformat()
-        event = await platform.open_event(starts_at=FIRST, ends_at=ends)
+        ends = (datetime.fromisoformat(FIRST_START) + timedelta(hours=2)).isoformat()
+        event = await platform.open_event(starts_at=FIRST_START, ends_at=ends)
         if is_booked:
             await platform.register(event)
         series = await create_weekly_series(
-            platform, event=event, rule="FREQ=WEEKLY;COUNT=3", without=[FIRST[:10]]
+            platform, event=event, rule="FREQ=WEEKLY;COUNT=3", without=[FIRST_START[:10]]
         )
         listed = [(date["status"], date["taken"], date["extra"]) for date in await dates(platform, series)]
         assert listed == [("closed", 1, True)] * is_booked + [("open", 0, False)] * 2

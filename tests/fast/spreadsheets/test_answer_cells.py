@@ -19,15 +19,15 @@ from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.date_parsing import AmbiguousDate, DateColumn
 from veltrix.spreadsheets.registration_rows import last_names_first
 
-ROOM = {"pools": [{"key": "main", "capacity": 100}]}
-DAYS = {"fri": "Friday", "sat": "Saturday", "eve": "Saturday, from 8 pm", "both": "Food and drinks"}
+AMPLE_CAPACITY = {"pools": [{"key": "main", "capacity": 100}]}
+DAY_CHOICES = {"fri": "Friday", "sat": "Saturday", "eve": "Saturday, from 8 pm", "both": "Food and drinks"}
 
 
 async def import_cells(kind, cells, query="", separator=",", **question):
     """Import one row per cell, and return each row's stored answer or error message."""
     form = {"questions": [{"key": "it", "label": "It", "kind": kind} | question]}
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM, form=form)
+        event = await platform.open_event(**AMPLE_CAPACITY, form=form)
         table = [["Name", "E-Mail", "Ticket", "It"]]
         table += [[f"P{index}", f"p{index}@example.org", "std", cell] for index, cell in enumerate(cells)]
         rows, _ = await send(platform, event, delimited(table, separator).encode(), query=query)
@@ -62,7 +62,7 @@ async def test_multiple_choices_are_split_without_breaking_labels_that_contain_s
         "Friday": ["fri"],
         "Friday, Monday": "is not one of the choices",
     }
-    assert await import_cells("multiple", cells, choices=DAYS) == list(cells.values())
+    assert await import_cells("multiple", cells, choices=DAY_CHOICES) == list(cells.values())
 
 
 async def test_countries_are_recognized_by_english_or_german_name_or_code():
@@ -168,7 +168,7 @@ def test_date_is_ambiguous_in_a_column_with_mixed_day_month_order():
         column.read("10/3/2031")
 
 
-def formatted(code, value):
+def workbook_with_formatted_number(code, value):
     """Return an XLSX file whose only answer is `value` with the number format `code`."""
     content = io.BytesIO()
     book = xlsxwriter.Workbook(content)
@@ -190,8 +190,10 @@ def formatted(code, value):
 async def test_numbers_keep_the_zeros_that_a_workbook_shows(code, value, shown):
     """Workbooks often store a postcode as a formatted number."""
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
-        await send(platform, event, formatted(code, value), XLSX)
+        event = await platform.open_event(
+            **AMPLE_CAPACITY, form={"questions": [{"key": "it", "label": "It"}]}
+        )
+        await send(platform, event, workbook_with_formatted_number(code, value), XLSX)
         assert [answers for _, _, answers in await people(platform, event)] == [{"it": shown}]
 
 
@@ -200,14 +202,16 @@ async def test_numbers_keep_the_zeros_that_libreoffice_shows():
     table = [["Name", "E-Mail", "Ticket", "It"], ["Ada", "ada@example.org", "std", 1067]]
     content = ods(table, shown={1067: "01067"})
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
+        event = await platform.open_event(
+            **AMPLE_CAPACITY, form={"questions": [{"key": "it", "label": "It"}]}
+        )
         await send(platform, event, content, ODS)
         assert [answers for _, _, answers in await people(platform, event)] == [{"it": "01067"}]
 
 
 async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**AMPLE_CAPACITY)
         table = [
             ["Name", "E-Mail", "Ticket"],
             ["Müller, Hans", "h@example.org", "std"],
@@ -225,7 +229,7 @@ async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
 async def test_total_row_does_not_prevent_reordering_names(heading, last):
     """The heading may give the name order. Otherwise only rows with an e-mail address are considered."""
     async with running_platform() as platform:
-        event = await platform.open_event(**ROOM)
+        event = await platform.open_event(**AMPLE_CAPACITY)
         table = [
             [heading, "E-Mail", "Ticket"],
             ["Müller, Hans", "h@example.org", "std"],
@@ -239,7 +243,7 @@ async def test_total_row_does_not_prevent_reordering_names(heading, last):
 async def test_rows_without_required_answers_are_imported_with_warnings_on_request():
     async with running_platform() as platform:
         form = {"questions": [{"key": "rules", "label": "Rules", "kind": "consent", "required": True}]}
-        event = await platform.open_event(**ROOM, form=form)
+        event = await platform.open_event(**AMPLE_CAPACITY, form=form)
         content = b"Name,E-Mail,Ticket\nAda,a@example.org,std\nAda,a@example.org,std\n"
         rows, _ = await send(platform, event, content)
         assert [row["result"] for row in rows] == ["invalid", "invalid"]

@@ -48,7 +48,7 @@ async def test_an_invited_person_is_found_before_answering():
     """Once the person has registered, only the order is found."""
     async with running_organization() as shop:
         host = InvitingOrganizer(shop.platform, await shop.platform.open_event(categories=[FREE]))
-        await host.begin(f"{GRACE}, {ADA}")
+        await host.start_inviting(f"{GRACE}, {ADA}")
         await advance_to_task_review()
         page = await shop.owner.open("/console?q=lovelace")
         assert f"/console/events/{host.event}/invitations?q=lovelace" in page

@@ -49,28 +49,44 @@ FOLDER = files("veltrix.formatting") / "templates"
 TITLE, URL, DAY, AMOUNT = "Rock & <Roll>", "https://example.org/r/1", "4 May, 10:00", "€5.00"
 ACCOUNT = BankTransfer(account_holder="Club", iban="DE02120300000000202051", bic="BYLADEM1001", days=7)
 TRANSFER = BankTransferView("Please pay.", ACCOUNT, ACCOUNT.iban, "RF18", "Be quick.")
-CARD = EventCard(TITLE, DAY, "Hall", month="May", day="4")
-COURSE = CARD._replace(date_count=2, months=[("May", [ListedDate("4", URL), ListedDate("11", "")])])
-CONFIRMED = booking.BookingConfirmedMail("en", TITLE, COURSE, DAY, AMOUNT, "due", AMOUNT, True, TRANSFER, URL)
+EVENT_CARD = EventCard(TITLE, DAY, "Hall", month="May", day="4")
+COURSE_CARD = EVENT_CARD._replace(
+    date_count=2, months=[("May", [ListedDate("4", URL), ListedDate("11", "")])]
+)
+CONFIRMED = booking.BookingConfirmedMail(
+    "en", TITLE, COURSE_CARD, DAY, AMOUNT, "due", AMOUNT, True, TRANSFER, URL
+)
 REFUND = booking.RefundSummary(AMOUNT, AMOUNT, "The rest is refunded.")
-PAYMENT = booking.BookingPaymentMail("en", TITLE, CARD, AMOUNT, AMOUNT, "due", False, False, URL)
+PAYMENT = booking.BookingPaymentMail("en", TITLE, EVENT_CARD, AMOUNT, AMOUNT, "due", False, False, URL)
 LINK = booking.NewLink(URL, DAY, TITLE, is_pass=False)
 CHANGED = update_mails.ChangedOccurrence(URL, DAY, "Hall", DAY, DAY, paid_by_other=False, join_url=URL)
 CANCELLED = update_mails.CancelledOccurrence(URL, DAY, booked_with_pass=True)
-EXAMPLES = [
+DIRECT_MAIL_EXAMPLES = [
     AddressChangedMail("en", TITLE, "help@example.org", for_all=True),
     AddressCorrectedMail("en", TITLE, URL),
     AddressConfirmationMail("en", TITLE, URL, 24),
     InvitationMail("en", URL, TITLE),
     EventInvitationMail(
-        "en", CARD, [TITLE, DAY], TITLE, AMOUNT, True, 2, DAY, False, URL, URL, unsubscribe=URL
+        "en", EVENT_CARD, [TITLE, DAY], TITLE, AMOUNT, True, 2, DAY, False, URL, URL, unsubscribe=URL
     ),
-    EventInvitationMail("en", CARD, [], "", AMOUNT, False, 0, "", True, URL, URL, unsubscribe=URL),
-    EventInvitationMail("en", CARD, [], "", "", False, 0, "", False, URL, URL, unsubscribe=URL),
+    EventInvitationMail("en", EVENT_CARD, [], "", AMOUNT, False, 0, "", True, URL, URL, unsubscribe=URL),
+    EventInvitationMail("en", EVENT_CARD, [], "", "", False, 0, "", False, URL, URL, unsubscribe=URL),
     EventInvitationMail(
-        "en", CARD, [], "", "", False, 0, "", True, URL, URL, ChangeText(TITLE, DAY, TITLE), unsubscribe=URL
+        "en",
+        EVENT_CARD,
+        [],
+        "",
+        "",
+        False,
+        0,
+        "",
+        True,
+        URL,
+        URL,
+        ChangeText(TITLE, DAY, TITLE),
+        unsubscribe=URL,
     ),
-    InvitationCancelledMail("en", CARD, unsubscribe=URL),
+    InvitationCancelledMail("en", EVENT_CARD, unsubscribe=URL),
     *(
         TasksMail(
             "en",
@@ -139,12 +155,12 @@ EXAMPLES = [
     PassWithdrawalMail("en", TITLE, DAY, URL),
     SignInMail("en", URL),
     AccountTestMail("en"),
-    booking.BookingCancelledMail("en", TITLE, REFUND, URL, COURSE),
-    booking.BookingCancelledMail("en", TITLE, booking.RefundSummary(), URL, CARD),
+    booking.BookingCancelledMail("en", TITLE, REFUND, URL, COURSE_CARD),
+    booking.BookingCancelledMail("en", TITLE, booking.RefundSummary(), URL, EVENT_CARD),
     replace(CONFIRMED, calendar=[CalendarEntry(event(), "uid", sequence=0)]),
-    replace(CONFIRMED, card=CARD._replace(dates=[ListedDate(DAY, URL, TITLE)]), bank_transfer=None),
-    booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL),
-    booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL, TRANSFER),
+    replace(CONFIRMED, card=EVENT_CARD._replace(dates=[ListedDate(DAY, URL, TITLE)]), bank_transfer=None),
+    booking.BookingHeldMail("en", TITLE, COURSE_CARD, DAY, AMOUNT, URL),
+    booking.BookingHeldMail("en", TITLE, COURSE_CARD, DAY, AMOUNT, URL, TRANSFER),
     booking.BookingLinksMail("en", TITLE, [LINK, LINK._replace(is_pass=True)]),
     booking.BookingRefundDecidedMail("en", TITLE, REFUND, URL),
     booking.BookingRefundDecidedMail("en", TITLE, booking.RefundSummary(AMOUNT), URL),
@@ -163,17 +179,17 @@ EXAMPLES = [
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(paid_elsewhere=True)], False),
 ]
 """Enough variants of each direct mail to render every text in its template."""
-DIRECT = {example.kind.template for example in EXAMPLES}
+DIRECT_MAIL_TEMPLATES = {example.kind.template for example in DIRECT_MAIL_EXAMPLES}
 TEMPLATES = sorted(path.name.removesuffix(".j2") for path in (FOLDER / "mails").iterdir())
 
 
-def parsed(template):
+def parse_template(template):
     return Environment(autoescape=True).parse((FOLDER / "mails" / f"{template}.j2").read_text("utf-8"))
 
 
 def used_texts(template):
     """Return the key of each text in any branch, with the names of its arguments."""
-    for call in parsed(template).find_all(nodes.Call):
+    for call in parse_template(template).find_all(nodes.Call):
         if getattr(call.node, "name", "") == "_":
             for key in (
                 constant.value for constant in call.find_all(nodes.Const) if "/" in str(constant.value)
@@ -181,7 +197,7 @@ def used_texts(template):
                 yield key, {argument.key for argument in call.kwargs}
 
 
-def forms(language, key):
+def plural_forms(language, key):
     group, name = key.split("/")
     entry = texts(language, "mails")[group][name]
     return [entry] if isinstance(entry, str) else list(entry.values())
@@ -195,7 +211,9 @@ def is_shown(form, plain, html):
 def test_templates_match_the_notice_kinds_and_each_direct_mail_has_an_example():
     kinds = set(NoticeKind) - {NoticeKind.MESSAGE, NoticeKind.TEST, NoticeKind.LETTER}
     assert (
-        set(TEMPLATES) == {kind.template for kind in kinds} == DIRECT | {kind.template for kind in TEMPLATED}
+        set(TEMPLATES)
+        == {kind.template for kind in kinds}
+        == DIRECT_MAIL_TEMPLATES | {kind.template for kind in TEMPLATED}
     )
 
 
@@ -203,7 +221,7 @@ def test_templates_match_the_notice_kinds_and_each_direct_mail_has_an_example():
 def test_all_wording_is_in_the_catalogues(template):
     """The template has no words of its own, and uses every text under its name."""
     assert not re.findall(
-        r"\w+", "".join(node.data for node in parsed(template).find_all(nodes.TemplateData))
+        r"\w+", "".join(node.data for node in parse_template(template).find_all(nodes.TemplateData))
     )
     assert {f"{template}/{name}" for name in texts("en", "mails").get(template, ())} <= dict(
         used_texts(template)
@@ -221,7 +239,7 @@ def test_every_branch_of_a_notice_has_its_text_and_values(kind, monkeypatch):
     monkeypatch.setattr(built_in_texts, "render_template", recording)
     Renderer(SENDER, SIGNER, built_in_texts.BuiltInTexts()).mail(notice_data(kind))
     for key, arguments in used_texts(kind.template):
-        english = forms("en", key)
+        english = plural_forms("en", key)
         needed = {*re.findall(r"{(\w+)}", "".join(english)), *(["count"] if english[1:] else [])}
         assert needed <= arguments | variables[f"mails/{kind.template}.j2"], key
 
@@ -248,17 +266,19 @@ def test_mails_of_notices_are_rendered_in_every_language(kind, language):
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-@pytest.mark.parametrize("template", sorted(DIRECT))
+@pytest.mark.parametrize("template", sorted(DIRECT_MAIL_TEMPLATES))
 def test_direct_mails_show_all_their_wording(template, language):
     """Each sentence appears in both parts of some example, so each was rendered with the values it needs."""
     examples = [
-        replace(example, language=language) for example in EXAMPLES if example.kind.template == template
+        replace(example, language=language)
+        for example in DIRECT_MAIL_EXAMPLES
+        if example.kind.template == template
     ]
     letters = [render_mail(example, name) for example in examples for name in ("Ada", "")]
     plain = "".join(letter.subject + letter.text for letter in letters)
     html = "".join(letter.html for letter in letters)
     for key, _ in used_texts(template):
-        assert any(is_shown(form, plain, html) for form in forms(language, key)), key
+        assert any(is_shown(form, plain, html) for form in plural_forms(language, key)), key
     assert all(letter.subject and "\n" not in letter.subject for letter in letters)
     assert TITLE not in html
     assert all(

@@ -7,7 +7,7 @@ from veltrix.texts import CATALOGUES
 from veltrix.texts.catalogues import entries
 
 
-def english(parts):
+def english_texts(parts):
     """Return the English texts in these sections of the catalogues, by key."""
     return {
         entry.key: " ".join(entry.source)
@@ -21,7 +21,7 @@ def test_attendee_texts_say_seat_only_for_numbered_seats():
     """Texts about numbered seats have "spot" in their key."""
     wording = {
         key: re.sub(r"{[^}]*}", "", text)
-        for key, text in english(["pages", "problems", "mails"]).items()
+        for key, text in english_texts(["pages", "problems", "mails"]).items()
         if "spot" not in key
     }
     assert wording

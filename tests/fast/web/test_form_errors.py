@@ -13,12 +13,12 @@ from veltrix.web.problems import FieldFault, invalid_body
 
 NOT_IN_FORMS = {"text_or_url", "two_arrivals", "had_ended", "not_attending", "was_cancelled"}
 API_NAME = re.compile(r"`|[a-z]_[a-z]|'(pools|categories|payment|days|code|choice|seat|percent)'|\(true\)")
-NAMES = set(re.findall(r"\{(\w+)", str(texts("en", "faults"))))
+PLACEHOLDER_NAMES = set(re.findall(r"\{(\w+)", str(texts("en", "faults"))))
 
 
 def form_error(code, language="en", field="/x", **params):
     """Return the form's message for a fault code. Placeholders default to the value 5."""
-    params = dict.fromkeys(NAMES, 5) | {"local_time": "2031-03-30T02:30"} | params
+    params = dict.fromkeys(PLACEHOLDER_NAMES, 5) | {"local_time": "2031-03-30T02:30"} | params
     return faults_of(invalid_body(FieldFault(field, code, params)), language)[field].replace("\xa0", " ")
 
 

@@ -20,7 +20,7 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.draws import open_draw
-from tests.support.invoices.business import SELLER, TAXED, request_invoice
+from tests.support.invoices.business import SELLER, TAXED_EVENT, request_invoice
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, begin_bank_refund
 from tests.support.platform import (
@@ -52,9 +52,9 @@ from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
-PAST = {"opens_at": "2020-01-01T00:00:00Z", "closes_at": "2020-02-01T00:00:00Z"}
-FUTURE = {"opens_at": "2031-01-01T00:00:00Z"}
-HELD = {"holds": {"ttl_s": 600, "registrant_may_confirm": False}}
+PAST_SALES_WINDOW = {"opens_at": "2020-01-01T00:00:00Z", "closes_at": "2020-02-01T00:00:00Z"}
+FUTURE_SALES_WINDOW = {"opens_at": "2031-01-01T00:00:00Z"}
+HELD_UNTIL_ORGANIZER_CONFIRMS = {"holds": {"ttl_s": 600, "registrant_may_confirm": False}}
 
 REFUSALS = {refusal.value for refusal in Refusal}
 # Problems that no API request can cause, or that are tested in the file named.
@@ -88,13 +88,13 @@ WITHOUT_TRIGGER = {
 }
 
 
-async def link_of(platform: Platform, event: str, name: str = "Ada", seats: int = 1) -> str:
+async def register_for_link(platform: Platform, event: str, name: str = "Ada", seats: int = 1) -> str:
     """Register a person, and return the secret token of the order's link."""
     link: str = (await platform.register(event, person(name, seats))).json()["link"]
     return link
 
 
-async def ticket_of(platform: Platform, event: str, name: str = "Ada") -> str:
+async def register_for_ticket_code(platform: Platform, event: str, name: str = "Ada") -> str:
     """Register a person, and return the code of the first ticket."""
     ticket: str = (await platform.register(event, person(name))).json()["registration"]["seats"][0]["ticket"]
     return ticket
@@ -173,11 +173,11 @@ async def not_deletable(platform):
 
 
 async def window_not_open_yet(platform):
-    return await platform.register(await platform.open_event(windows=[FUTURE]))
+    return await platform.register(await platform.open_event(windows=[FUTURE_SALES_WINDOW]))
 
 
 async def window_over(platform):
-    return await platform.register(await platform.open_event(windows=[PAST]))
+    return await platform.register(await platform.open_event(windows=[PAST_SALES_WINDOW]))
 
 
 async def access_code_required(platform):
@@ -218,7 +218,7 @@ async def unknown_category(platform):
 
 
 async def category_not_on_sale(platform):
-    event = await platform.open_event(categories=[{"key": "std", **FUTURE}])
+    event = await platform.open_event(categories=[{"key": "std", **FUTURE_SALES_WINDOW}])
     return await platform.register(event)
 
 
@@ -226,7 +226,7 @@ async def party_too_large(platform):
     return await platform.register(await platform.open_event(), person(seats=11))
 
 
-WORKSHOP = {"key": "rust", "addon_to": [], "pools": ["main"]}
+WORKSHOP_ADDON = {"key": "rust", "addon_to": [], "pools": ["main"]}
 
 
 async def slot_not_offered(platform):
@@ -244,7 +244,7 @@ async def spot_taken(platform):
 
 
 async def addon_not_allowed(platform):
-    event = await platform.open_event(categories=[*EVENT["categories"], WORKSHOP])
+    event = await platform.open_event(categories=[*EVENT["categories"], WORKSHOP_ADDON])
     return await platform.register(event, person(category="rust"))
 
 
@@ -271,7 +271,7 @@ async def refund_in_progress(platform):
 async def organizer_must_change(platform):
     """`returning=False` forbids buyers to cancel their own tickets."""
     event = await platform.open_event(returning=False)
-    return await post(platform.public, f"/v1/registrations/{await link_of(platform, event)}/cancel")
+    return await post(platform.public, f"/v1/registrations/{await register_for_link(platform, event)}/cancel")
 
 
 async def too_many_codes(platform):
@@ -286,7 +286,7 @@ async def unknown_batch(platform):
 
 
 async def offer_over(platform):
-    link = await link_of(platform, await platform.open_event())
+    link = await register_for_link(platform, await platform.open_event())
     seat = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0][
         "number"
     ]
@@ -330,7 +330,7 @@ async def link_replaced(platform):
 
 async def not_active(platform):
     event = await platform.open_event()
-    link = await link_of(platform, event)
+    link = await register_for_link(platform, event)
     await post(platform.public, f"/v1/registrations/{link}/cancel")
     return await post(platform.public, f"/v1/registrations/{link}/cancel", seat=1)
 
@@ -360,17 +360,17 @@ async def already_entered(platform):
 
 
 async def not_held(platform):
-    link = await link_of(platform, await platform.open_event())
+    link = await register_for_link(platform, await platform.open_event())
     return await post(platform.public, f"/v1/registrations/{link}/release")
 
 
 async def organizer_must_confirm(platform):
-    link = await link_of(platform, await platform.open_event(**HELD))
+    link = await register_for_link(platform, await platform.open_event(**HELD_UNTIL_ORGANIZER_CONFIRMS))
     return await post(platform.public, f"/v1/registrations/{link}/confirm")
 
 
 async def unknown_seat(platform):
-    link = await link_of(platform, await platform.open_event())
+    link = await register_for_link(platform, await platform.open_event())
     return await post(platform.public, f"/v1/registrations/{link}/cancel", seat=99)
 
 
@@ -398,7 +398,7 @@ async def practice_ticket(platform):
 
 
 async def not_confirmed(platform):
-    event = await platform.open_event(**HELD)
+    event = await platform.open_event(**HELD_UNTIL_ORGANIZER_CONFIRMS)
     await platform.register(event)
     ticket = platform.signer.ticket(event, 1, 1)
     return await scan(platform, event, ticket, "1")
@@ -406,24 +406,24 @@ async def not_confirmed(platform):
 
 async def not_on_list(platform):
     event = await platform.open_event(check_in_lists=[{"key": "lounge", "categories": ["vip"]}])
-    return await scan(platform, event, await ticket_of(platform, event), "1", list="lounge")
+    return await scan(platform, event, await register_for_ticket_code(platform, event), "1", list="lounge")
 
 
 async def list_not_open(platform):
     event = await platform.open_event(check_in_lists=[{"key": "late", "opens_at": "2031-05-01T20:00:00Z"}])
-    return await scan(platform, event, await ticket_of(platform, event), "1", list="late")
+    return await scan(platform, event, await register_for_ticket_code(platform, event), "1", list="late")
 
 
 async def already_checked_in(platform):
     event = await platform.open_event()
-    ticket = await ticket_of(platform, event)
+    ticket = await register_for_ticket_code(platform, event)
     await scan(platform, event, ticket, "1")
     return await scan(platform, event, ticket, "2")
 
 
 async def not_checked_in(platform):
     event = await platform.open_event()
-    return await scan(platform, event, await ticket_of(platform, event), "1", undo=True)
+    return await scan(platform, event, await register_for_ticket_code(platform, event), "1", undo=True)
 
 
 async def full(platform):
@@ -486,7 +486,7 @@ async def forbidden(platform):
 
 
 async def organizers_only(platform):
-    link = await link_of(platform, await platform.open_event(**HELD))
+    link = await register_for_link(platform, await platform.open_event(**HELD_UNTIL_ORGANIZER_CONFIRMS))
     return await post(platform.public, f"/v1/registrations/{link}/extend", ttl_s=900)
 
 
@@ -549,7 +549,7 @@ async def unknown_series(platform):
 
 
 async def no_card(platform):
-    link = await link_of(platform, await platform.open_event())
+    link = await register_for_link(platform, await platform.open_event())
     return await platform.public.get(f"/v1/registrations/{link}/visits")
 
 
@@ -643,8 +643,8 @@ async def invalid_ticket(platform):
 
 async def scan_reused(platform):
     event = await platform.open_event()
-    await scan(platform, event, await ticket_of(platform, event), "1")
-    return await scan(platform, event, await ticket_of(platform, event, "Eve"), "1")
+    await scan(platform, event, await register_for_ticket_code(platform, event), "1")
+    return await scan(platform, event, await register_for_ticket_code(platform, event, "Eve"), "1")
 
 
 async def key_reused(platform):
@@ -869,7 +869,7 @@ async def receipt_unpaid(platform):
 async def too_many_invoices(platform):
     """A buyer rewrites their invoice five times; after that only the organizer can."""
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
-    created = (await platform.register(await platform.open_event(**TAXED))).json()
+    created = (await platform.register(await platform.open_event(**TAXED_EVENT))).json()
     for number in range(6):
         await request_invoice(platform, created["link"], {"name": f"Company {number}"})
     await request_invoice(platform, created["registration"]["id"], {"name": "Company by the organizer"})
@@ -1026,7 +1026,7 @@ async def test_malformed_json_reports_the_byte_offset(body: bytes, byte: int):
 async def test_second_check_in_reports_the_time_of_the_first():
     async with running_platform() as platform:
         event = await platform.open_event()
-        ticket = await ticket_of(platform, event)
+        ticket = await register_for_ticket_code(platform, event)
         first = (await scan(platform, event, ticket, "1")).json()
         second = (await scan(platform, event, ticket, "2")).json()
         assert second["explanation"] == f"checked in at {first['checked_in_at']}"

@@ -10,13 +10,13 @@ from tests.support.console.browsing import running_console
 from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 from veltrix.web.public_path import URL_ATTRIBUTES
 
-PUBLIC = "https://example.org/tickets"
+PUBLIC_URL = "https://example.org/tickets"
 _URLS = re.compile(rf' ({"|".join(URL_ATTRIBUTES)})="(/[^"]*)"')
 
 
 @pytest.mark.parametrize("forwarded_prefix", ["/tickets", ""])
 async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarded_prefix):
-    async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
+    async with running_platform(fast_settings(base_url=PUBLIC_URL)) as platform:
         event = await platform.open_event()
 
         async def via_proxy(method, url, **kwargs):
@@ -49,10 +49,10 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
 
 async def test_202_response_has_the_prefix_in_header_and_body():
     """With processing stopped, the request stays queued, and the response gives a URL to poll."""
-    async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
+    async with running_platform(fast_settings(base_url=PUBLIC_URL)) as platform:
         event = await platform.open_event()
         await platform.stop_processing()
-        platform.service.reconfigure(fast_settings(base_url=PUBLIC, wait_default_s=0.01))
+        platform.service.reconfigure(fast_settings(base_url=PUBLIC_URL, wait_default_s=0.01))
         response = await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Ada"))
         assert response.status_code == 202
         assert response.headers["location"].startswith("/tickets/v1/decisions/")
@@ -60,7 +60,7 @@ async def test_202_response_has_the_prefix_in_header_and_body():
 
 
 async def test_user_text_that_looks_like_a_link_is_not_prefixed():
-    async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
+    async with running_platform(fast_settings(base_url=PUBLIC_URL)) as platform:
         event = await platform.open_event(title='Look: href="/e/1"')
         assert "href=&#34;/e/1&#34;" in (await platform.public.get(f"/e/{event}")).text
 

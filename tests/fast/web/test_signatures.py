@@ -80,7 +80,7 @@ class Library:
         pass
 
 
-def bound(method):
+def bind_operation(method):
     return OperationBinder({Shelf: load_shelf}, BODY_MAX_BYTES).bind(method)[0]
 
 
@@ -89,11 +89,11 @@ async def call(method, body=b"", query=b"", shelf="top"):
         return {"type": "http.request", "body": body}
 
     scope = {"method": "POST", "headers": [], "query_string": query}
-    return await bound(method).handler(HttpRequest(scope, receive, {"shelf": shelf}))
+    return await bind_operation(method).handler(HttpRequest(scope, receive, {"shelf": shelf}))
 
 
 def test_the_description_follows_from_the_signature():
-    add, clear = bound(Library().add), bound(Library().clear)
+    add, clear = bind_operation(Library().add), bind_operation(Library().clear)
     assert add.body == (BodySchema(Book, example={"name": "Emma"}),)
     assert add.answers == {201: BodySchema(Book, meaning="The book")}
     assert (clear.body, clear.answers) == ((), {204: None})
@@ -130,7 +130,7 @@ async def test_the_first_invalid_argument_is_reported(method, body, query, shelf
 def test_an_argument_without_a_source_fails_at_start(method, name):
     """The error names the operation and the argument."""
     with pytest.raises(AssertionError, match=f"shelve: nothing provides the argument `{name}`"):
-        bound(getattr(Library(), method))
+        bind_operation(getattr(Library(), method))
 
 
 @pytest.mark.parametrize(
@@ -145,4 +145,4 @@ def test_an_argument_without_a_source_fails_at_start(method, name):
 )
 def test_an_unusable_signature_fails_at_start(method, error):
     with pytest.raises(AssertionError, match=error):
-        bound(getattr(Library(), method))
+        bind_operation(getattr(Library(), method))

@@ -11,9 +11,9 @@ import pytest
 from tests.support.platform import running_platform
 from veltrix.web.url_repair import lenient_query, repair_url
 
-HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
+ACCEPT_HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 LINK = "r1mz4d2r7l3a"
-TRACKING = [
+TRACKING_QUERIES = [
     "fbclid=IwAR0x",
     "utm_source=newsletter&utm_medium=email",
     "gclid=x&gclid=y",
@@ -29,7 +29,7 @@ def repaired(path: str, query: str = "") -> tuple[str, str]:
     return scope["path"], scope["query_string"].decode()
 
 
-@pytest.mark.parametrize("query", TRACKING)
+@pytest.mark.parametrize("query", TRACKING_QUERIES)
 async def test_pages_ignore_unknown_query_parameters_but_the_api_rejects_them(query):
     async with running_platform() as platform:
         event = await platform.open_event(slug="autumn")
@@ -38,7 +38,7 @@ async def test_pages_ignore_unknown_query_parameters_but_the_api_rejects_them(qu
         pages = ["/", "/docs", f"/e/{event}", "/e/acme/autumn", f"/r/{link}", f"/r/{link}/change"]
         for path in [*pages, f"/r/{link}/mail", f"/u/acme/reminder/{unsubscribe_token}"]:
             for variant, language in ((query, "en"), (f"lang=de&{query}", "de")):
-                response = await platform.public.get(f"{path}?{variant}", headers=HTML)
+                response = await platform.public.get(f"{path}?{variant}", headers=ACCEPT_HTML)
                 assert response.status_code == 200, (path, variant)
                 assert response.headers["content-language"] == language
         api_response = await platform.organizer.get(f"/v1/events?{query}")
@@ -94,7 +94,7 @@ async def test_mangled_links_open_their_pages():
             f"/u/acme/reminder/{unsubscribe_token}",
         ):
             for variant in (path, path.upper(), f"{path}/", f"{path}.", f"{path}%3E"):
-                response = await platform.public.get(f"{variant}?lang=DE-at", headers=HTML)
+                response = await platform.public.get(f"{variant}?lang=DE-at", headers=ACCEPT_HTML)
                 assert response.status_code == 200, variant
                 assert response.headers["content-language"] == "de"
 
@@ -117,7 +117,7 @@ async def test_invalid_query_values_fall_back_to_defaults(query):
     """`n.std` is the quantity field of the ticket type "std". It defaults to 1, and "2." is read as 2."""
     async with running_platform() as platform:
         event = await platform.open_event(categories=[{"key": "std", "price": {"amount_minor": 2500}}])
-        page = await platform.public.get(f"/e/{event}?{query}", headers=HTML)
+        page = await platform.public.get(f"/e/{event}?{query}", headers=ACCEPT_HTML)
         assert page.status_code == 200
         assert page.headers["content-language"] == "en"
         assert f'name="n.std" value="{2 if "2" in query else 1}"' in page.text
@@ -128,7 +128,7 @@ async def test_invalid_query_values_fall_back_to_defaults(query):
 )
 async def test_browser_gets_a_localized_404_page(path):
     async with running_platform() as platform:
-        page = await platform.public.get(path, headers=HTML | {"accept-language": "de-AT,de;q=0.9"})
+        page = await platform.public.get(path, headers=ACCEPT_HTML | {"accept-language": "de-AT,de;q=0.9"})
         assert page.status_code == 404
         assert page.headers["content-type"].startswith("text/html")
         assert 'href="/?lang=de"' in page.text
@@ -138,8 +138,8 @@ async def test_browser_gets_a_localized_404_page(path):
 @pytest.mark.parametrize(
     ("path", "accept"),
     [
-        ("/v1/none", HTML["accept"]),
-        ("/v1/events", HTML["accept"]),
+        ("/v1/none", ACCEPT_HTML["accept"]),
+        ("/v1/events", ACCEPT_HTML["accept"]),
         ("/admin", "*/*"),
         ("/admin", "application/json"),
         ("/e/acme/none", "application/json"),
@@ -158,5 +158,5 @@ async def test_get_on_an_action_url_redirects_to_the_registration(button):
     async with running_platform() as platform:
         link = (await platform.register(await platform.open_event())).json()["link"]
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).is_success
-        response = await platform.public.get(f"/r/{link}/{button}?lang=de", headers=HTML)
+        response = await platform.public.get(f"/r/{link}/{button}?lang=de", headers=ACCEPT_HTML)
         assert (response.status_code, response.headers["location"]) == (303, f"/r/{link}?lang=de")

@@ -39,7 +39,7 @@ from veltrix.planning.store import save_calibration
 from veltrix.ports.notification.notices import Notice, Planned
 
 BO, CY = ({"contact": person(name)["contact"]} for name in ("Bo", "Cy"))
-ROOMY = {"pools": [{"key": "main", "capacity": 50}]}
+AMPLE_CAPACITY = {"pools": [{"key": "main", "capacity": 50}]}
 
 
 async def events(walk):
@@ -112,7 +112,7 @@ async def registrations(walk):
         *EVENT["categories"],
         {"key": "lunch", "title": "Lunch", "addon_to": [], "price": OFFER["price"]},
     ]
-    event = await walk.platform.open_event(**ROOMY, **TERMS, categories=categories)
+    event = await walk.platform.open_event(**AMPLE_CAPACITY, **TERMS, categories=categories)
     created = await walk("register", person(payment="transfer"), person("Bo"), public=True, event=event)
     await walk("extendRegistration", other={"ttl_s": 800}, ref=created["registration"]["id"])
     await walk("confirmRegistration", other={"external_ref": "4711"})
@@ -271,7 +271,9 @@ async def bounces(walk):
 
 async def series(walk):
     times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-    first = await walk.platform.open_event(**times, **ROOMY, payment={"at_door": True}, returning=True)
+    first = await walk.platform.open_event(
+        **times, **AMPLE_CAPACITY, payment={"at_door": True}, returning=True
+    )
     created = await walk("createSeries", {"event": first, "rule": "FREQ=WEEKLY;COUNT=4"})
     await walk("changeSeries", {"changeable_until": 24}, series=created["id"])
     event_ids = [occurrence["event"] for occurrence in await dates(walk.platform, created["id"])]
@@ -299,7 +301,7 @@ async def series(walk):
 
 
 async def bank_statements(walk):
-    walk.params["event"] = await walk.platform.open_event(**ROOMY, **TERMS)
+    walk.params["event"] = await walk.platform.open_event(**AMPLE_CAPACITY, **TERMS)
     columns = {"columns": {"A": "day", "B": "amount", "E": "text"}}
     for day, (send, upload, record_upload, question_name) in [
         (1, ("importPayments", "uploadPayments", "recordUploadedPayments", "QuestionedPayment")),

@@ -17,14 +17,14 @@ LEDGER, VAULT = "veltrix", "veltrix_vault"
 def back_up(cluster, directory):
     """Dump the ledger, take a snapshot of the brokers' disks, and dump the vault."""
     brokers = cluster.plan.of(Kind.KAFKA)
-    _postgres(cluster, "pg_dump", "--format=custom", f"--file={directory / LEDGER}", LEDGER)
+    _run_postgres_tool(cluster, "pg_dump", "--format=custom", f"--file={directory / LEDGER}", LEDGER)
     cluster.pause(brokers)
     try:
         for broker in brokers:
             _copy(cluster.directory / broker.name, directory / broker.name)
     finally:
         cluster.resume(brokers)
-    _postgres(cluster, "pg_dump", "--format=custom", f"--file={directory / VAULT}", VAULT)
+    _run_postgres_tool(cluster, "pg_dump", "--format=custom", f"--file={directory / VAULT}", VAULT)
 
 
 def restore_backup(cluster, directory):
@@ -37,14 +37,14 @@ def restore_backup(cluster, directory):
         _copy(directory / broker.name, cluster.directory / broker.name)
     cluster.start(brokers)
     for database in (VAULT, LEDGER):
-        _postgres(cluster, "dropdb", "--force", database)
-        _postgres(cluster, "createdb", database)
-        _postgres(cluster, "pg_restore", f"--dbname={database}", directory / database)
+        _run_postgres_tool(cluster, "dropdb", "--force", database)
+        _run_postgres_tool(cluster, "createdb", database)
+        _run_postgres_tool(cluster, "pg_restore", f"--dbname={database}", directory / database)
     cluster.wait_ready(cluster.plan.of(*ENGINES))
     subprocess.run(cluster.launcher.prepare_command(), check=True, capture_output=True)
 
 
-def _postgres(cluster, program, *arguments):
+def _run_postgres_tool(cluster, program, *arguments):
     primary = cluster.leader_of(Kind.POSTGRES)
     connection_options = (
         "--host",

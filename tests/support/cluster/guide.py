@@ -61,7 +61,7 @@ def install_programs(image, tools):
     (drop_ins / "shared-cores.conf").write_text(SMALL_JVM)
 
 
-class AddressRecords(httpx2.AsyncHTTPTransport):
+class RoundRobinTransport(httpx2.AsyncHTTPTransport):
     """An HTTP transport that connects to the machines in turn, like round-robin DNS."""
 
     def __init__(self, machines, tls):
@@ -137,7 +137,7 @@ async def prepared_site(directory, image):
         mailbox = Mailbox()
         await stack.enter_async_context(_mail_server(mailbox, machines.gateway, tls))
         client = await stack.enter_async_context(
-            httpx2.AsyncClient(transport=AddressRecords(machines, tls), trust_env=False)
+            httpx2.AsyncClient(transport=RoundRobinTransport(machines, tls), trust_env=False)
         )
         webhook_url = f"{PUBLIC_URL}/payment-notices/stripe/acme"
         provider = await stack.enter_async_context(running_provider(machines.gateway, client, webhook_url))

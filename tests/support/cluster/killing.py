@@ -18,8 +18,8 @@ import psutil
 
 from tests.support.cluster.running import Cluster, Process
 
-KINDS = ("registration", "registration", "processing", "notification", "ticker")
-VICTIMS = ("registration", "processing", "notification")
+PROCESS_KINDS = ("registration", "registration", "processing", "notification", "ticker")
+KILLED_KINDS = ("registration", "processing", "notification")
 REQUEST_S = 0.04
 """The approximate duration of a mutating request."""
 
@@ -57,9 +57,9 @@ class Killer:
     async def supervising(self, **environment: str) -> AsyncIterator[None]:
         """Keep all processes running within the block. A process that cannot start ends the block."""
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._supervise(kind, environment)) for kind in KINDS]
+            tasks = [group.create_task(self._supervise(kind, environment)) for kind in PROCESS_KINDS]
             async with self._started:
-                await self._started.wait_for(lambda: len(self._running) == len(KINDS))
+                await self._started.wait_for(lambda: len(self._running) == len(PROCESS_KINDS))
             yield
             for task in tasks:
                 task.cancel()
@@ -96,7 +96,7 @@ class Killer:
         """Schedule a kill during this request if one is due. Services take turns, in random order."""
         if not self._is_due(Moment.REQUEST):
             return
-        self._next_kinds = self._next_kinds or self._random.sample(VICTIMS, len(VICTIMS))
+        self._next_kinds = self._next_kinds or self._random.sample(KILLED_KINDS, len(KILLED_KINDS))
         kind = self._next_kinds[-1]
         if victims := [server] if kind == "registration" else self.running(kind):
             self._next_kinds.pop()

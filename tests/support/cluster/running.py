@@ -56,7 +56,7 @@ class Process:
         """Start the process without waiting for it to be ready."""
         env = environment(self.cluster.directory, VELTRIX_LOGGING_FORMAT="json", **self.changes)
         command = ("run", self.kind, "--config", str(self.cluster.file))
-        self.process = await veltrix(*command, env=env, one_output=True)
+        self.process = await veltrix(*command, env=env, merge_stderr=True)
         self.running: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._reading = asyncio.create_task(self._read())
 

@@ -305,23 +305,23 @@ PAYMENT_PROVIDERS: dict[str, Entry[ProviderHarness]] = {
 }
 
 
-class _OpenFeed(MemoryFeed):
+class _ClosableMemoryFeed(MemoryFeed):
     async def close(self) -> None:
         pass
 
 
-class _OpenReplies(MemoryReplies):
+class _ClosableMemoryReplies(MemoryReplies):
     async def close(self) -> None:
         pass
 
 
 FEEDS: dict[str, Entry[ClosableFeed]] = {
-    "memory": _in_memory(_OpenFeed),
+    "memory": _in_memory(_ClosableMemoryFeed),
     "kafka": Entry(kafka_feed, engine="kafka_broker"),
     "simulated": Entry(simulated_feed, engine=ENGINE),
 }
 REPLIES: dict[str, Entry[ClosableReplies]] = {
-    "memory": _in_memory(_OpenReplies),
+    "memory": _in_memory(_ClosableMemoryReplies),
     "kafka": Entry(kafka_replies, engine="kafka_broker"),
     "simulated": Entry(simulated_replies, engine=ENGINE),
 }

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from tests.support.engines import Running, answers_http, directory_for, free_port, running
+from tests.support.engines import RunningProcess, answers_http, directory_for, free_port, running
 from veltrix.lab.cluster.etcd import start_command
 from veltrix.lab.cluster.tools import Tools
 from veltrix.ops.cluster_files.etcd import EtcdMember
@@ -31,7 +31,7 @@ class EtcdCluster:
     """Additional etcd arguments. If there are any, the client URLs use HTTPS."""
     ctl_extra: Sequence[str] = ()
     """Additional etcdctl arguments."""
-    processes: dict[int, Running] = field(default_factory=dict)
+    processes: dict[int, RunningProcess] = field(default_factory=dict)
     _starts: int = 0
 
     @property
@@ -67,9 +67,9 @@ class EtcdCluster:
     def wait(self) -> None:
         """Wait until every member is healthy."""
         for index, process in self.processes.items():
-            process.wait_until(partial(self.answers, index), f"etcd {index}")
+            process.wait_until(partial(self.is_healthy, index), f"etcd {index}")
 
-    def answers(self, index: int) -> bool:
+    def is_healthy(self, index: int) -> bool:
         return answers_http(f"http://{self.members[index].address}/health")
 
     def leader(self) -> int:

@@ -31,7 +31,7 @@ from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 
 PLATFORM = "veltrix"
 VAULT = "veltrix_vault"
-_EMPTY = """
+_EMPTY_TABLES_SQL = """
 DELETE FROM ledger.partitions; DELETE FROM ledger.events; DELETE FROM ledger.counters;
 DELETE FROM ledger.pools; DELETE FROM ledger.registrations; DELETE FROM ledger.seats;
 DELETE FROM ledger.decisions; DELETE FROM ledger.facts; DELETE FROM ledger.published;
@@ -109,7 +109,7 @@ async def empty_tables(server: PostgresServer, directory: Path, database: str) -
     await prepare(server)
     if _emptied.get(database) == directory:
         return
-    await execute(server, database, _EMPTY if database == PLATFORM else "DELETE FROM vault.keys")
+    await execute(server, database, _EMPTY_TABLES_SQL if database == PLATFORM else "DELETE FROM vault.keys")
     _emptied[database] = directory
 
 

@@ -90,19 +90,19 @@ async def simulated_coordinator(directory: Path, *, engine: Worlds) -> SimCoordi
     return SimCoordinator(world.elections, f"member-{world.members}")
 
 
-class _OpenFeed(SimFeed):
+class _ClosableSimFeed(SimFeed):
     async def close(self) -> None:
         pass
 
 
-class _OpenReplies(SimReplies):
+class _ClosableSimReplies(SimReplies):
     async def close(self) -> None:
         pass
 
 
-async def simulated_feed(directory: Path, *, engine: Worlds) -> _OpenFeed:
-    return _OpenFeed(_world(engine, directory).topic)
+async def simulated_feed(directory: Path, *, engine: Worlds) -> _ClosableSimFeed:
+    return _ClosableSimFeed(_world(engine, directory).topic)
 
 
-async def simulated_replies(directory: Path, *, engine: Worlds) -> _OpenReplies:
-    return _OpenReplies(_world(engine, directory).topic, "process-1")
+async def simulated_replies(directory: Path, *, engine: Worlds) -> _ClosableSimReplies:
+    return _ClosableSimReplies(_world(engine, directory).topic, "process-1")

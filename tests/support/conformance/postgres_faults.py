@@ -46,10 +46,10 @@ async def without_standby(server: PostgresServer) -> AsyncIterator[Any]:
             await until(lambda: _commit_blocks(server))
             yield connection
         finally:
-            await with_standby(connection)
+            await stop_requiring_standby(connection)
 
 
-async def with_standby(connection: Any) -> None:
+async def stop_requiring_standby(connection: Any) -> None:
     """Stop requiring a standby, and wait until the blocked commits have finished."""
     await connection.execute("ALTER SYSTEM RESET synchronous_standby_names")
     await connection.execute("SELECT pg_reload_conf()")

@@ -7,7 +7,7 @@ from typing import Any
 
 from tests.support.conformance.adapters import WholeLedger
 from tests.support.conformance.batches import CommandGateway, gateway
-from tests.support.domain.partition import category, dummy_payload, event_spec
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain.commands import (
     AdoptRules,
@@ -31,9 +31,9 @@ def conference(**changes: Any) -> EventSpec:
             PoolSpec("dinner", capacity=2),
         ),
         "categories": (
-            category("std"),
-            category("workshop", "workshop", **addons),
-            category("dinner", "dinner", **addons),
+            make_ticket_type("std"),
+            make_ticket_type("workshop", "workshop", **addons),
+            make_ticket_type("dinner", "dinner", **addons),
         ),
         "waitlist": Waitlist(10),
     }

@@ -24,7 +24,7 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.registration import ConsolePorts
 from veltrix.site.common.pages import FORM_MEDIA_TYPES
 
-_QUESTION = re.compile(
+_CONFIRMATION_DIALOG = re.compile(
     r'<h1 id="dialog-title"[^>]*>\s*([^<]+?)\s*</h1>.*?<p>\s*([^<]+?)\s*</p>.*name="sure"', re.DOTALL
 )
 
@@ -58,7 +58,7 @@ class Browser:
             url, content=urlencode(data), headers={"content-type": FORM_MEDIA_TYPES[0]}, follow_redirects=True
         )
         self.confirmation = ""
-        if question := _QUESTION.search(self.page.text):
+        if question := _CONFIRMATION_DIALOG.search(self.page.text):
             text = await self.send(data | {"sure": self.hidden_fields()["sure"]}, url)
             self.confirmation = unescape(f"{question[1]} {question[2]} {self.confirmation}").strip()
             return text

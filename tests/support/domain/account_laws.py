@@ -43,7 +43,9 @@ def check_account(event, registration):
             "funds are unused despite a debt"
         )
     if registration.account is UNSET:
-        derived = _full_account(registration, lambda ticket: rates_of(event.spec.category(ticket.category)))
+        derived = _full_account(
+            registration, lambda ticket: rates_of(event.spec.ticket_type(ticket.category))
+        )
         assert (account.charges, set(account.funds), account.payments, account.refunds) == (
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
         ), "account_of must match the full derivation"  # fmt: skip

@@ -12,8 +12,8 @@ from msgspec import UNSET
 
 from tests.support.domain.partition import (
     Partition,
-    category,
     event_spec,
+    make_ticket_type,
 )
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
@@ -46,11 +46,11 @@ def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
             for key, size in {"main": seats, "rust": places, "cook": places, "dinner": places}.items()
         ),
         "categories": (
-            category("std", price_minor=30_000),
-            category("student", price_minor=10_000),
-            category("rust", "rust", price_minor=5_000, addon_to=(), group="morning"),
-            category("cook", "cook", price_minor=5_000, addon_to=(), group="morning"),
-            category("dinner", "dinner", price_minor=4_000, addon_to=("std",)),
+            make_ticket_type("std", price_minor=30_000),
+            make_ticket_type("student", price_minor=10_000),
+            make_ticket_type("rust", "rust", price_minor=5_000, addon_to=(), group="morning"),
+            make_ticket_type("cook", "cook", price_minor=5_000, addon_to=(), group="morning"),
+            make_ticket_type("dinner", "dinner", price_minor=4_000, addon_to=("std",)),
         ),
         "waitlist": Waitlist(50),
     }
@@ -83,7 +83,7 @@ def submit_as_buyer(partition: Partition, registration: Registration, body: comm
     return partition.submit(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
 
 
-def by_ticket(
+def submit_as_attendee(
     partition: Partition, registration: Registration, ticket: Ticket, body: commands.Command
 ) -> Judgement:
     """Decide a command that an attendee sends with their ticket's link."""

@@ -144,7 +144,7 @@ def unlocks(code: AccessCode, key: str) -> bool:
     return key in code.categories or (not code.categories and code.locks)
 
 
-def locked(event: ModelEvent) -> set[str]:
+def locked_ticket_types(event: ModelEvent) -> set[str]:
     """Return the keys of the ticket types that require an access code."""
     all_keys = {ticket_type.key for ticket_type in event.spec.categories}
     return {key for code in codes_of(event).values() if code.locks for key in (code.categories or all_keys)}
@@ -312,7 +312,7 @@ class NaiveTicketing(Naive):
         for addon in body.addons or ():
             if addon.seat in range(len(tickets)):
                 tickets[addon.seat].add(addon.category)
-        locked_types = locked(event) if public else set()
+        locked_types = locked_ticket_types(event) if public else set()
         needing = [wanted & locked_types for wanted in tickets if wanted & locked_types]
         if public and any(code.locks and not code.categories for code in codes.values()):
             needing = tickets
@@ -444,7 +444,7 @@ class NaiveTicketing(Naive):
         code = codes_of(event).get(name or "")
         if code is None or name is None:
             return
-        locked_types = locked(event)
+        locked_types = locked_ticket_types(event)
         parties = [
             [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
             for ticket in registration.tickets()

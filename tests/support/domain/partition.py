@@ -46,7 +46,7 @@ def text(words: str) -> Text:
     return Text("en", {"en": words})
 
 
-def category(key: str, *pools: str, **options: Any) -> TicketType:
+def make_ticket_type(key: str, *pools: str, **options: Any) -> TicketType:
     """Return a ticket type that takes seats from these pools, by default `main`."""
     return TicketType(key, text(key.title()), pools or ("main",), **options)
 
@@ -60,7 +60,7 @@ def event_spec(capacity: int = 10, **changes: Any) -> EventSpec:
         starts_local="2027-05-01T10:00",
         ends_local="2027-05-01T18:00",
         pools=(PoolSpec("main", capacity),),
-        categories=(category("std"),),
+        categories=(make_ticket_type("std"),),
     )
     return replace(spec, **changes)
 

@@ -14,7 +14,14 @@ from typing import Any
 
 from msgspec import UNSET, UnsetType
 
-from tests.support.domain.partition import NOW_MS, Partition, category, dummy_payload, event_spec, text
+from tests.support.domain.partition import (
+    NOW_MS,
+    Partition,
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    text,
+)
 from tests.support.rules_versions import APPROVAL, CHOSEN_PRICES, VERSION_4
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Command, Envelope
@@ -68,8 +75,8 @@ BATCH = CodeBatch(
     effect=AccessCode("", categories=("all",), discount=Discount(DiscountKind.PRICE, value=0)),
 )
 CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "code-9")
-ENDS_S = 9_187_200  # from NOW_MS to the end of the generated events
-SOON_S = 9_072_000  # from NOW_MS to the day before they start
+UNTIL_EVENT_END_S = 9_187_200  # from NOW_MS to the end of the generated events
+UNTIL_DAY_BEFORE_EVENT_S = 9_072_000  # from NOW_MS to the day before they start
 PEOPLE = 12
 
 
@@ -136,7 +143,7 @@ def any_payment(random: Random) -> dict[str, Any]:
 def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
     """Add the features of rules version 4 to an event: add-ons, codes per ticket type, and payments."""
     addons = [
-        replace(category(key, price_minor=random.choice([0, 200, 300])), **options)
+        replace(make_ticket_type(key, price_minor=random.choice([0, 200, 300])), **options)
         for key, options in ADDONS.items()
     ]
     settings: dict[str, Any] = {} if spec.access_codes else any_codes(random)
@@ -187,7 +194,7 @@ def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
 
 def _any_plain_spec(random: Random, slug: str) -> EventSpec:
     ticket_types = [
-        category(
+        make_ticket_type(
             key,
             *pools,
             price_minor=100 * len(pools),
@@ -270,10 +277,10 @@ def any_intent(random: Random, rules: int = 1) -> Intent:
     if rules >= APPROVAL:
         weights = weights | {"judge": 14}
     [name] = random.choices(list(weights), list(weights.values()))
-    return of_kind(name, random, rules)
+    return random_intent_of_kind(name, random, rules)
 
 
-def of_kind(name: str, random: Random, rules: int = 1) -> Intent:
+def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
     """Return an intent of the named kind with random arguments."""
     intent = _plain_intent(name, random)
     if rules < VERSION_4:
@@ -296,7 +303,7 @@ def of_kind(name: str, random: Random, rules: int = 1) -> Intent:
                 random.choice([50, 700]) if key == "std" or random.random() < 0.1 else None
                 for key in intent.arguments["categories"]
             )
-    elif name in BY_TICKET and random.random() < 0.2:
+    elif name in TICKET_LINK_INTENTS and random.random() < 0.2:
         extra["ticket"] = random.randrange(3)
     elif name == "reform" and random.random() < 0.5:
         extra["changes"] = random.choice(
@@ -318,11 +325,11 @@ def _plain_intent(name: str, random: Random) -> Intent:
     if name in EVENT_ARGUMENTS:
         return Intent(name, {"event": event, **EVENT_ARGUMENTS[name](random)})
     if name == "wait_long":
-        return Intent("wait", {"seconds": ENDS_S})
+        return Intent("wait", {"seconds": UNTIL_EVENT_END_S})
     if name == "wait_days":
         return Intent("wait", {"seconds": 86_400 * random.randint(1, 3)})
     if name == "wait_until_soon":
-        return Intent("wait", {"seconds": random.choice([SOON_S, 3_600])})
+        return Intent("wait", {"seconds": random.choice([UNTIL_DAY_BEFORE_EVENT_S, 3_600])})
     return Intent(name, OTHER_ARGUMENTS[name](random))
 
 
@@ -357,7 +364,7 @@ def _any_seat(random: Random) -> int | None:
     return random.choice([None, None, 0, 0, 1, 2])
 
 
-BY_TICKET = ("cancel", "transfer", "answer", "choose", "move", "confirm", "release")
+TICKET_LINK_INTENTS = ("cancel", "transfer", "answer", "choose", "move", "confirm", "release")
 """The intents that can also be sent with a single ticket's link."""
 
 LIFECYCLE_COMMANDS: dict[str, Command] = {

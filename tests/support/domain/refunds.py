@@ -10,7 +10,7 @@ from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.statement import statement_of
 
-STEPS = (RefundStep(30 * 24, percent=100), RefundStep(7 * 24, percent=50))
+REFUND_STEPS = (RefundStep(30 * 24, percent=100), RefundStep(7 * 24, percent=50))
 """The refund terms: hours before the event's start, and the percentage refunded until then."""
 DAY_S = 86_400
 # The ids of a first and a later payment.
@@ -20,7 +20,7 @@ PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
 def paid_conference(partition, **changes):
     """Create a 300-euro conference that refunds 100% until 30 days before, and 50% until 7 days."""
     terms = PaymentTerms(online=OnlinePayment())
-    return partition.create(conference(**{"payment": terms, "refund_steps": STEPS} | changes))
+    return partition.create(conference(**{"payment": terms, "refund_steps": REFUND_STEPS} | changes))
 
 
 def buy_online(partition, event, *categories, **options):

@@ -19,7 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from tests.support.domain.partition import NOW_MS, Partition, category, dummy_payload, event_spec
+from tests.support.domain.partition import NOW_MS, Partition, dummy_payload, event_spec, make_ticket_type
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.decider import Judgement
@@ -72,7 +72,7 @@ class TranscriptRunner:
         elif verb == "register":
             judgement = self._register(arguments[0], arguments[1:], settings)
         else:
-            judgement = self._ask(verb, arguments, settings)
+            judgement = self._submit(verb, arguments, settings)
         return [*self._describe_decision(judgement), *self._describe_pools()]
 
     def _register(self, person: str, categories: list[str], settings: dict[str, str]) -> Judgement:
@@ -89,7 +89,7 @@ class TranscriptRunner:
             self.registrations[name] = judgement.decision.subject
         return judgement
 
-    def _ask(self, verb: str, arguments: list[str], settings: dict[str, Any]) -> Judgement:
+    def _submit(self, verb: str, arguments: list[str], settings: dict[str, Any]) -> Judgement:
         name = arguments[0] if arguments else ""
         is_system = verb in ("expire", "continue", "end", "remind", "adopt")
         actor = (
@@ -255,7 +255,7 @@ def _apply_settings(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
         else:
             pool_keys, _, price = value.partition(":")
             minor = round(float(price or 0) * 100)
-            ticket_types[key] = category(key, *pool_keys.split("+"), price_minor=minor)
+            ticket_types[key] = make_ticket_type(key, *pool_keys.split("+"), price_minor=minor)
     if not ticket_types:
-        ticket_types["std"] = category("std", *list(pools)[:1])
+        ticket_types["std"] = make_ticket_type("std", *list(pools)[:1])
     return replace(spec, pools=tuple(pools.values()), categories=tuple(ticket_types.values()), **changes)

@@ -33,11 +33,15 @@ class Buyer:
         self.deaths = 0
         self.sent = []
 
-    def die_at(self, request, step, later_s) -> None:
+    def kill_server_at(self, request, step, later_s) -> None:
         """Kill the platform once, `later_s` after the provider reaches `step` of this kind of request."""
 
         def on_step(received, current_step):
-            if received.method == request[0] and request[1] in received.steps and current_step == step:
+            if (
+                received.method == request[0]
+                and request[1] in received.path_segments
+                and current_step == step
+            ):
                 self.double.on_step = lambda received, step: None
                 kill = partial(os.kill, self.victim(received), signal.SIGKILL)
                 threading.Timer(later_s, kill).start() if later_s else kill()
@@ -48,7 +52,7 @@ class Buyer:
         """Return the id of the process to kill at this provider request."""
         return self.platform.process.pid
 
-    async def revive(self) -> None:
+    async def restart_server(self) -> None:
         """Restart the killed platform."""
         self.deaths += 1
         await self.platform.process.wait()
@@ -66,7 +70,7 @@ class Buyer:
                     return response.json()
                 await asyncio.sleep(0.1)  # as clients do after a 503
             except httpx.HTTPError:
-                await self.revive()
+                await self.restart_server()
                 self.double.notices[:0], self.sent = self.sent, []
 
     async def buy(self, event, number):
@@ -93,12 +97,12 @@ class Buyer:
         try:
             async with asyncio.timeout(120):
                 while not condition(result := await self.request(method, path, body)):
-                    await self.notify()
+                    await self.deliver_webhooks()
         except TimeoutError:
             pytest.fail(f"after {self.deaths} deaths {path} is still {result}")
         return result
 
-    async def notify(self):
+    async def deliver_webhooks(self):
         """Deliver the provider's pending webhooks, and keep them for redelivery after a restart."""
         while self.double.notices:
             _, _, content = self.double.notices[0]

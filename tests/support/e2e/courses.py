@@ -47,7 +47,7 @@ async def create_course(platform: ServerProcess, key: str) -> Course:
         )
         payments_path = f"/v1/registrations/{visit_pass['registration']['id']}/payments"
         _checked_json(await client.post(payments_path, json={"amount_minor": 3000}))
-        await _visit(http, visit_pass["link"], dates[0]["event"], 902)
+        await _book_visit(http, visit_pass["link"], dates[0]["event"], 902)
         series_now = _checked_json(await client.get(f"/v1/series/{series}"))
         dates = _checked_json(await client.get(f"/v1/series/{series}/dates"))["items"]
     return Course(series_now, dates, [date["link"] for date in booking["dates"]], visit_pass["link"])
@@ -60,14 +60,14 @@ async def assert_course_works(course: Course, client: httpx.AsyncClient, http: h
     assert _checked_json(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
     booking = _checked_json(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
     assert [date["link"] for date in booking["dates"]] == course.links
-    await _visit(http, course.card, course.dates[2]["event"], 903)
+    await _book_visit(http, course.card, course.dates[2]["event"], 903)
     assert _checked_json(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
     path = f"/v1/registrations/{course.links[0]}/dates/cancel"
     cancelled = _checked_json(await http.post(path, headers={"idempotency-key": key_of(904)}))
     assert {date["status"] for date in cancelled["dates"]} == {"cancelled"}
 
 
-async def _visit(http: httpx.AsyncClient, pass_link: str, event: str, key_number: int) -> None:
+async def _book_visit(http: httpx.AsyncClient, pass_link: str, event: str, key_number: int) -> None:
     path, headers = f"/v1/registrations/{pass_link}/visits", {"idempotency-key": key_of(key_number)}
     _checked_json(await http.post(path, json={"event": event}, headers=headers))
 

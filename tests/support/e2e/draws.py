@@ -21,12 +21,12 @@ from veltrix.lab.invariants.draws import expected_order
 
 ENTRANTS = 16
 SEATS = 12
-ENTERING_S = 20
+ENTRY_PERIOD_S = 20
 EVENT_CHANGES = {"pools": [{"key": "main", "capacity": SEATS}], "draw": {"closes_at": "2031-01-01T00:00:00Z"}}
 SHORT_LEASES = {"VELTRIX_NOTIFICATION_LEASE": "3s", "VELTRIX_SMTP_TIMEOUT": "2s"}
 
 
-def dying_draw(file: Path) -> dict[str, str]:
+def kill_during_draw_environment(file: Path) -> dict[str, str]:
     """Return environment variables that kill the first process to reach the middle of a draw."""
     file.touch()
     return {"PYTHONPATH": str(Path(__file__).with_name("dying_draw")), "DYING_DRAW_FILE": str(file)}
@@ -47,7 +47,7 @@ class Entrants:
 
         The closing time is set first, because it can only be postponed once there are entries.
         """
-        change = {"draw": {"closes_at": rfc3339((int(time.time()) + ENTERING_S) * 1000)}}
+        change = {"draw": {"closes_at": rfc3339((int(time.time()) + ENTRY_PERIOD_S) * 1000)}}
         await self._request("PATCH", self._event_path, json=change, headers=self._organizer)
         for number in range(ENTRANTS):
             body, headers = person(number), {"idempotency-key": key_of(number)}

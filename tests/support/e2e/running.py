@@ -88,7 +88,7 @@ class ServerProcess:
         """Start the server and wait until it serves. If it exits, raise with the end of its log."""
         environment = self.environment()
         self.process = await veltrix(
-            "serve", "--port", "0", env=environment, one_output=True, below=self.prefix
+            "serve", "--port", "0", env=environment, merge_stderr=True, wrapper=self.prefix
         )
         serving: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self._reader = asyncio.create_task(self._read(serving))

@@ -14,7 +14,7 @@ from tests.support.site.camp import CAMP, PDF, QUESTIONS, child, family
 from tests.support.site.mailed_codes import mailed_code
 from tests.support.slots import item
 
-PAID: dict[str, Any] = {
+PAID_EVENT_FIELDS: dict[str, Any] = {
     "categories": [
         {"key": "seat", "title": "Plain seat", "price": {"amount_minor": 6000, "currency": "EUR"}}
     ],
@@ -22,7 +22,7 @@ PAID: dict[str, Any] = {
 }
 
 
-async def admit(platform: RemotePlatform) -> None:
+async def create_admission_samples(platform: RemotePlatform) -> None:
     await _course(platform)
     await _time_slots(platform)
     await _reserved_seats(platform)
@@ -64,7 +64,7 @@ async def _course(platform: RemotePlatform) -> None:
     """Create a four-day online course with guests, move one day, and cancel another with a refund."""
     days = {"starts_at": "2031-06-10T09:00", "ends_at": "2031-06-10T17:00", "rule": "FREQ=WEEKLY;COUNT=4"}
     fields = {"days": days, "ends_at": "2031-07-01T17:00", "join_url": "https://meet.example.org/clay"}
-    event = await platform.event("acme", "clay", **PAID, **fields)
+    event = await platform.event("acme", "clay", **PAID_EVENT_FIELDS, **fields)
     cleo = await platform.guest(event, "Cleo Clay", payment="transfer")
     await platform.act(cleo["id"], "payments", {"amount_minor": 6000}, who="acme")
     for name, arrangement in {"Fritz": "free", "Elsa": "paid_elsewhere", "Lars": "pay_later"}.items():
@@ -145,7 +145,7 @@ async def _unpaid_limit(platform: RemotePlatform) -> None:
     The limit requires working mail, so the organizer first saves a mail account.
     """
     limit = {"unpaid_limit": {"network_percent": 5}, "seats_per_registration": 1}
-    event = await platform.event("beta", "limited", **PAID, **limit)
+    event = await platform.event("beta", "limited", **PAID_EVENT_FIELDS, **limit)
     async with serving(MailServer()) as server:
         account = {"host": "127.0.0.1", "port": server.port, "security": "none", "username": ""}
         await platform.api("beta", "PUT", "/v1/mail-account", account | {"sender": "beta@example.org"})
@@ -164,7 +164,9 @@ async def _unpaid_limit(platform: RemotePlatform) -> None:
 
 async def _open_draw(platform: RemotePlatform) -> None:
     """Open a draw (a ticket lottery) with one confirmed, one withdrawn and one unverified entry."""
-    event = await platform.event("acme", "final", **PAID, draw={"closes_at": "2031-05-01T08:00:00Z"})
+    event = await platform.event(
+        "acme", "final", **PAID_EVENT_FIELDS, draw={"closes_at": "2031-05-01T08:00:00Z"}
+    )
     entries = [
         await platform.guest(event, f"{name} Hopes", payment="transfer") for name in ("Hana", "Heidi", "Henk")
     ]

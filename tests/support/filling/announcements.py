@@ -9,7 +9,7 @@ CLUB = "delta"
 TASK_FORMATS = ("cloudevents", "slack", "ntfy")
 
 
-async def announce(platform: RemotePlatform) -> None:
+async def create_announcement_samples(platform: RemotePlatform) -> None:
     branding = {"name": "Delta Club", "region": "US", "languages": ["en", "es"]}
     await platform.api(CLUB, "PUT", "/v1/branding", branding)
     await _task_channels(platform)  # first, because task checks pause for minutes without subscribers

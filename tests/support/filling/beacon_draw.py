@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 from tests.support.filling.admission import confirm_by_mail
-from tests.support.filling.fill import ENTERING_S
+from tests.support.filling.fill import ENTRY_PERIOD_S
 from tests.support.filling.platform import RemotePlatform
 
 
@@ -14,7 +14,7 @@ async def open_beacon_draw(platform: RemotePlatform) -> str:
 
     The platform's clock must be at the real time.
     """
-    soon = (datetime.now(UTC) + timedelta(seconds=ENTERING_S)).isoformat(timespec="seconds")
+    soon = (datetime.now(UTC) + timedelta(seconds=ENTRY_PERIOD_S)).isoformat(timespec="seconds")
     fields = {"pools": [{"key": "room", "capacity": 1}], "waitlist": {"size": 1}}
     event = await platform.event("acme", "lottery", draw={"closes_at": soon}, **fields)
     for entry in [await platform.guest(event, f"{name} Lot") for name in ("Lina", "Loki", "Lutz")]:

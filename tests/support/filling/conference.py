@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from tests.support.console.browsing import Browser
-from tests.support.filling.organizers import PICTURE, picture, team
+from tests.support.filling.organizers import PNG_HEADERS, create_team, picture
 from tests.support.filling.platform import RemotePlatform, cookies_of, send
 from tests.support.payments.questions import statement
 from tests.support.platform import new_idempotency_key
@@ -64,7 +64,7 @@ QUESTIONS: list[dict[str, Any]] = [
         "categories": ["regular", "early"],
     },
 ]
-ANSWERS = {
+ORDER_ANSWERS = {
     "firm": "Löwe & Söhne",
     "wishes": "A chair\nby the door",
     "mail": "second@example.org",
@@ -72,14 +72,14 @@ ANSWERS = {
     "land": "DE",
     "terms": True,
 }
-SEAT = {"diet": "vegan", "days": ["one", "two"], "age": 37, "born": "1990-02-28"}
+TICKET_ANSWERS = {"diet": "vegan", "days": ["one", "two"], "age": 37, "born": "1990-02-28"}
 
 
 def _euros(minor: int) -> dict[str, Any]:
     return {"amount_minor": minor, "currency": "EUR"}
 
 
-LONG_AGO, SOON_OVER = "2026-01-01T00:00:00Z", "2031-06-09T00:00:00Z"
+SALE_OPENS_AT, SALE_CLOSES_AT = "2026-01-01T00:00:00Z", "2031-06-09T00:00:00Z"
 CATEGORIES: list[dict[str, Any]] = [
     {
         "key": "early",
@@ -103,7 +103,7 @@ CATEGORIES: list[dict[str, Any]] = [
         "pools": ["hall"],
         "price": _euros(49900),
         "tax_percent": 7.7,
-        "opens_at": LONG_AGO,
+        "opens_at": SALE_OPENS_AT,
         "closes_at": "2031-06-01T00:00:00Z",
     },
     {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True},
@@ -127,7 +127,7 @@ CATEGORIES: list[dict[str, Any]] = [
 CODES: dict[str, list[dict[str, Any]]] = {
     "access_codes": [
         {"code": "FRIENDS", "label": "Friends", "uses": 5, "discount": {"percent": 12.5}},
-        {"code": "MINUS20", "discount": {"amount_minor": 2000}, "opens_at": LONG_AGO},
+        {"code": "MINUS20", "discount": {"amount_minor": 2000}, "opens_at": SALE_OPENS_AT},
         {
             "code": "PRESS",
             "label": "Press",
@@ -142,7 +142,7 @@ CODES: dict[str, list[dict[str, Any]]] = {
         {"key": "half", "count": 3, "discount": {"percent": 50}},
     ],
 }
-LISTS = [
+CHECK_IN_LISTS = [
     {"key": "day-1", "title": "Day 1"},
     {
         "key": "day-2",
@@ -175,7 +175,7 @@ CONFERENCE: dict[str, Any] = {
         {"key": "dinner", "capacity": 30},
     ],
     "categories": CATEGORIES,
-    "windows": [{"opens_at": LONG_AGO, "closes_at": SOON_OVER}],
+    "windows": [{"opens_at": SALE_OPENS_AT, "closes_at": SALE_CLOSES_AT}],
     "seats_per_registration": 6,
     "seats_per_person": 12,
     "waitlist": {"size": 50},
@@ -184,10 +184,10 @@ CONFERENCE: dict[str, Any] = {
     "passing_on": True,
     "returning": True,
     "payment": {"at_door": True, "transfer": TRANSFER},
-    "check_in_lists": LISTS,
+    "check_in_lists": CHECK_IN_LISTS,
     **CODES,
 }
-FORM_FIELDS: dict[str, Any] = {"answers": ANSWERS, "form_version": 3}
+FORM_FIELDS: dict[str, Any] = {"answers": ORDER_ANSWERS, "form_version": 3}
 BY_TRANSFER = FORM_FIELDS | {"payment": "transfer"}
 AT_DOOR = FORM_FIELDS | {"payment": "at_door"}
 BANK_FILE = """"Umsätze Girokonto";;;;
@@ -203,11 +203,11 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 async def conference(platform: RemotePlatform) -> str:
     """Create the conference and return its id."""
     event = await platform.event("acme", "devdays", **CONFERENCE)
-    logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PICTURE)
+    logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PNG_HEADERS)
     branding = {"name": "Dev Days", "colour": "#224488", "logo": logo["id"]}
     await platform.api("acme", "PUT", f"/v1/events/{event}/branding", branding)
     await platform.api("acme", "PUT", f"/v1/events/{event}/short-address", {"word": "devdays"})
-    await team(platform, event)
+    await create_team(platform, event)
     ben = await _payments(platform, event)
     await _bank_problems(platform)
     door = await _codes(platform, event)
@@ -276,7 +276,7 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
     ada = await platform.guest(
         event,
         "Ada Lovelace",
-        {"category": "early", "answers": SEAT | {"first": True}, "addons": ["rust"]},
+        {"category": "early", "answers": TICKET_ANSWERS | {"first": True}, "addons": ["rust"]},
         {
             "category": "early",
             "attendee": {"name": "Byron King", "email": "byron@example.org"},
@@ -347,7 +347,7 @@ async def _codes(platform: RemotePlatform, event: str) -> dict[str, Any]:
     dora = await platform.guest(
         event,
         "Dora Door",
-        {"category": "regular", "addons": ["rust", "dinner"], "answers": SEAT},
+        {"category": "regular", "addons": ["rust", "dinner"], "answers": TICKET_ANSWERS},
         **AT_DOOR,
         access_code="MINUS20",
     )
@@ -378,10 +378,10 @@ async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], do
         (await platform.act(item["link"], "offers", seat))["offer"]
         for item, seat in zip((ben, dora), seats, strict=True)
     ]
-    nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ANSWERS}
+    nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ORDER_ANSWERS}
     await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
     giver = await platform.guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
-    tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ANSWERS}
+    tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ORDER_ANSWERS}
     await platform.act(giver["link"], "transfer", tess | {"seat": giver["seats"][1]["number"]})
     moved = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
     upgrade = {"seat": moved["seats"][0]["number"], "category": "vip"}

@@ -16,14 +16,14 @@ from veltrix.web.routing import Router
 _HIDDEN_TAGS = {"script", "style", "template"}
 _VERBATIM_TAGS = {"code", "pre", "textarea"}
 """Tags that contain user input or code rather than interface text."""
-_LINKS = ("href", "src", "action", "formaction", "data-path")
+_LINK_ATTRIBUTES = ("href", "src", "action", "formaction", "data-path")
 _TEXT_ATTRIBUTES = ("alt", "aria-label", "content", "placeholder", "title")
 """Attributes that people see or hear."""
 METHOD_NOT_ALLOWED = 405
 """The status of a form target that does not accept GET."""
-SAMPLES = ("/console/templates/{kind}/{locale}/mail",)
+PREVIEW_ROUTES = ("/console/templates/{kind}/{locale}/mail",)
 """Routes of pages whose links lead nowhere."""
-_VOID = {"area", "br", "col", "hr", "img", "input", "link", "meta", "source", "wbr"}
+_VOID_TAGS = {"area", "br", "col", "hr", "img", "input", "link", "meta", "source", "wbr"}
 
 
 class Page(HTMLParser):
@@ -38,9 +38,9 @@ class Page(HTMLParser):
 
     def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
         values = {name: value or "" for name, value in attributes}
-        if tag not in _VOID:
+        if tag not in _VOID_TAGS:
             self._within.append(tag)
-        self.links += [values[name] for name in _LINKS if values.get(name)]
+        self.links += [values[name] for name in _LINK_ATTRIBUTES if values.get(name)]
         self.texts += [values[name] for name in _TEXT_ATTRIBUTES if values.get(name) and tag != "meta"]
 
     def handle_endtag(self, tag: str) -> None:
@@ -106,7 +106,7 @@ class Crawler:
             result.routes.add(endpoint.path)
             if not response.headers.get("content-type", "").startswith("text/html"):
                 self._files.add(endpoint.path)
-            elif path.startswith(self.within) and endpoint.path not in SAMPLES:
+            elif path.startswith(self.within) and endpoint.path not in PREVIEW_ROUTES:
                 page = result.pages[path] = Page(response.text)
                 queue += _internal_links(page.links, path)
         return result
@@ -122,9 +122,9 @@ def _internal_links(links: Iterable[str], page: str) -> Iterator[tuple[str, str]
 
 
 _PLACEHOLDER = re.compile(r"\{[a-z_]*\}|%\(|\bNone\b(?! of)|\bUndefined\b|\bNaN\b|\[object ")
-_KEY = re.compile(r"(?<![\w.])[a-z]+(?:_[a-z]+)+\b")
+_MESSAGE_KEY = re.compile(r"(?<![\w.])[a-z]+(?:_[a-z]+)+\b")
 
 
 def has_placeholder(text: str) -> bool:
     """Return whether a text contains an unfilled placeholder or an untranslated message key."""
-    return bool(_PLACEHOLDER.search(text) or _KEY.search(text))
+    return bool(_PLACEHOLDER.search(text) or _MESSAGE_KEY.search(text))

@@ -14,17 +14,17 @@ from email.policy import default
 from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
-from tests.support.filling.admission import admit, confirm_by_mail
+from tests.support.filling.admission import confirm_by_mail, create_admission_samples
 from tests.support.filling.conference import conference
-from tests.support.filling.organizers import organize
+from tests.support.filling.organizers import create_organizers
 from tests.support.filling.platform import RemotePlatform
 
 END_S = 125
 """After this time the shortest event has ended, and holds have expired."""
-ENTERING_S = 40
+ENTRY_PERIOD_S = 40
 """How long a sample draw (a ticket lottery) accepts entries."""
 MAILS_MIN = 20
-MAIL_RETURNED = """From: mailer-daemon@example.org
+BOUNCE_MAIL = """From: mailer-daemon@example.org
 To: bounces@example.org
 Subject: failed
 MIME-Version: 1.0
@@ -66,11 +66,11 @@ SELLER = {
 
 async def fill(platform: RemotePlatform) -> None:
     """Create the sample data, and wait for the background work that it triggers."""
-    endpoints = await organize(platform)
+    endpoints = await create_organizers(platform)
     event = await conference(platform)
     others = await _other_events(platform)
     await _tokyo(platform)
-    await admit(platform)
+    await create_admission_samples(platform)
     draw = await _draw(platform)
     await platform.later(END_S)
     await _wait_for_draw(platform, draw)
@@ -191,7 +191,7 @@ async def _draw(platform: RemotePlatform) -> str:
 
     It closes within a minute, because a cluster's log time follows Kafka's clock, which cannot be moved.
     """
-    soon = (datetime.now(UTC) + timedelta(seconds=ENTERING_S)).isoformat(timespec="seconds")
+    soon = (datetime.now(UTC) + timedelta(seconds=ENTRY_PERIOD_S)).isoformat(timespec="seconds")
     terms, pools = {"closes_at": soon, "beacon": False}, [{"key": "room", "capacity": 1}]
     event = await platform.event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
     _, *entries = [await platform.guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")]
@@ -263,7 +263,7 @@ async def _mails(platform: RemotePlatform) -> None:
     await platform.until(sent)
     texts = [text.replace("\r", "").replace("\n ", "") for text in platform.mails().values()]
     message = conference_notices()[0]
-    returned = MAIL_RETURNED.format(id=message).replace("\n", "\r\n").encode()
+    returned = BOUNCE_MAIL.format(id=message).replace("\n", "\r\n").encode()
     await platform.api("acme", "POST", "/v1/bounces", content=returned, content_type="message/rfc822")
     links = [link for text in texts for link in re.findall(r"List-Unsubscribe: <([^>]+)>", text)]
     form = {"content": b"List-Unsubscribe=One-Click", "content_type": "application/x-www-form-urlencoded"}

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from tests.support.filling.admission import PAID
+from tests.support.filling.admission import PAID_EVENT_FIELDS
 from tests.support.filling.platform import RemotePlatform
 
-MEMBERS = """Name,Email,Status,Amount paid
+GUEST_LIST_CSV = """Name,Email,Status,Amount paid
 Pelle Part,pelle@example.org,on board,20.00
 Fulvia Full,fulvia@example.org,on board,60.00
 Abel Absent,abel@example.org,ashore,
@@ -43,9 +43,9 @@ async def _applications(platform: RemotePlatform) -> None:
 
 async def _paid_elsewhere(platform: RemotePlatform) -> None:
     """Import a guest list with custom statuses and a partial payment, and record an external refund."""
-    event = await platform.event("acme", "cruise", **PAID)
+    event = await platform.event("acme", "cruise", **PAID_EVENT_FIELDS)
     path = f"/v1/events/{event}/uploads"
-    upload = await platform.api("acme", "POST", path, content=MEMBERS, content_type="text/csv")
+    upload = await platform.api("acme", "POST", path, content=GUEST_LIST_CSV, content_type="text/csv")
     mapping = {
         "columns": {"A": "name", "B": "email", "C": "status", "D": "paid"},
         "statuses": {"on board": "attending", "ashore": ""},

@@ -107,7 +107,7 @@ class Incident:
         await self._api("POST", self._path("payments"), content=statement, content_type="text/csv")
         await self._api("POST", "/v1/mail-status/catch-ups")
         await self._wait_for("/v1/jobs", kind="answers", status="done")
-        await self._exceed_receipts()
+        await self._exceed_mailbox_limit()
         await self._buy_online("Sina Signature", signed=False)
         await self._stall_refund()
         await self._bounce(mail_server)
@@ -178,7 +178,7 @@ class Incident:
             MERCHANT, await self._api("POST", self._path(f"uploads/{upload['id']}/import"), chosen)
         )
 
-    async def _exceed_receipts(self) -> None:
+    async def _exceed_mailbox_limit(self) -> None:
         """Change an order so often that its mails exceed the limit per mailbox."""
         guest = await self.platform.guest(self._event, "Cem Changes", payment="transfer")
         for number in range(limits.MAILS_PER_MAILBOX_MAX + 1):

@@ -80,7 +80,7 @@ class Merchant:
         await self._refund_in_dashboard()
         await self._refund_by_transfer()
         await self._reverse_mistake()
-        await self._pass_ticket_on()
+        await self._transfer_ticket()
         await self._sell_course()
         await self._sell_dates_and_pass()
         self._provider.pay_out("EUR")
@@ -186,7 +186,7 @@ class Merchant:
                 await self._api("DELETE", f"{files}/{file['id']}")
                 await self._api("POST", files)
 
-    async def _pass_ticket_on(self) -> None:
+    async def _transfer_ticket(self) -> None:
         """Transfer one of two paid and invoiced tickets to another person."""
         buyer, _ = await self._buy_online(self._concert, "Gus Giver", "seat", "seat", invoice={})
         offer = await self._platform.act(buyer["link"], "offers", {"seat": buyer["seats"][1]["number"]})

@@ -20,14 +20,16 @@ from tests.support.console.browsing import Browser
 from tests.support.filling.platform import RemotePlatform, send
 from tests.support.platform import new_idempotency_key
 
-PICTURE = {"content_type": "image/png"}
-MAIL = "Dear {{ name }},\n\n{{ seats }}\n\n{{ link }}\n\n{% if has_unsubscribe %}{{ unsubscribe }}{% endif %}"
-RICH_MAIL = (
+PNG_HEADERS = {"content_type": "image/png"}
+TEXT_TEMPLATE = (
+    "Dear {{ name }},\n\n{{ seats }}\n\n{{ link }}\n\n{% if has_unsubscribe %}{{ unsubscribe }}{% endif %}"
+)
+HTML_TEMPLATE = (
     '<html><body><p>{{ name }}</p><table>{{ seats }}</table><a href="{{ link }}">open</a></body></html>'
 )
 
 
-async def organize(platform: RemotePlatform) -> list[str]:
+async def create_organizers(platform: RemotePlatform) -> list[str]:
     """Set up two organizers, and return the ids of the first one's webhook endpoints."""
     owner = await platform.member(
         "acme", "owner", name="Ada Owner", email="ada.owner@example.org", role="owner"
@@ -36,7 +38,7 @@ async def organize(platform: RemotePlatform) -> list[str]:
     await _keys(platform)
     await _passkey(owner, platform.public_url)
     await _linked_account(owner)
-    logo = await platform.api("acme", "POST", "/v1/images", content=picture("#0a7d5a"), **PICTURE)
+    logo = await platform.api("acme", "POST", "/v1/images", content=picture("#0a7d5a"), **PNG_HEADERS)
     pages = {name: f"https://www.example.org/{name}" for name in ("imprint", "privacy")}
     branding = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
     await platform.api("acme", "PUT", "/v1/branding", branding | pages)
@@ -113,8 +115,10 @@ async def _linked_account(browser: Browser) -> None:
 async def _mail_texts(platform: RemotePlatform) -> None:
     texts = [("confirmed/en", "See you at {{ title }}"), ("reminder/de", "Morgen: {{ title }}")]
     for name, subject in [*texts, ("confirmed/en", "See you soon at {{ title }}")]:
-        await platform.api("acme", "PUT", f"/v1/templates/{name}", {"subject": subject, "text": MAIL})
-    cancelled = {"subject": "Sadly cancelled", "text": "{{ name }} {{ link }}", "html": RICH_MAIL}
+        await platform.api(
+            "acme", "PUT", f"/v1/templates/{name}", {"subject": subject, "text": TEXT_TEMPLATE}
+        )
+    cancelled = {"subject": "Sadly cancelled", "text": "{{ name }} {{ link }}", "html": HTML_TEMPLATE}
     await platform.api("acme", "PUT", "/v1/templates/cancelled/en", cancelled)
     for number, category in enumerate(("*", "reminder")):
         suppression = {
@@ -143,7 +147,7 @@ async def _webhooks(platform: RemotePlatform) -> list[str]:
     return ids
 
 
-async def team(platform: RemotePlatform, event: str) -> None:
+async def create_team(platform: RemotePlatform, event: str) -> None:
     """Add a manager, a viewer and a door helper, and two pending invitations. Some are limited to `event`."""
     for role, limited in (("manager", False), ("viewer", True), ("door", True)):
         await platform.member("acme", role, **_profile(role, limited, event))

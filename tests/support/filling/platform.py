@@ -17,7 +17,7 @@ import httpx
 from tests.support.console.browsing import Browser
 from tests.support.platform import new_idempotency_key
 
-ENDED = ("preview", "done", "stopped", "failed")
+IDLE_JOB_STATES = ("preview", "done", "stopped", "failed")
 """The job states that do not change without a user's action."""
 
 
@@ -144,7 +144,7 @@ class RemotePlatform:
 
         async def ended() -> bool:
             current.update(await self.api(who, "GET", f"/v1/jobs/{created['id']}"))
-            return current["status"] in ENDED
+            return current["status"] in IDLE_JOB_STATES
 
         await self.until(ended)
         return current

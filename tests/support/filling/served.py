@@ -34,7 +34,7 @@ FULL_SCOPES = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)
 
 
 @dataclass
-class Connect:
+class ClientFactory:
     """A factory of HTTP clients for one site."""
 
     stack: AsyncExitStack
@@ -88,10 +88,10 @@ async def moved_clock() -> AsyncIterator[MovedClock]:
         yield clock
 
 
-def config_of(directory: Path, more: str = "") -> Config:
+def config_of(directory: Path, extra_toml: str = "") -> Config:
     """Write and load the configuration of a platform whose data is in `directory / "data"`."""
     file = directory / "veltrix.toml"
-    file.write_text(f'[http]\npublic_url = "{URL}"\n[data]\ndirectory = "{directory / "data"}"\n{more}')
+    file.write_text(f'[http]\npublic_url = "{URL}"\n[data]\ndirectory = "{directory / "data"}"\n{extra_toml}')
     (directory / "data").mkdir(mode=0o700, exist_ok=True)
     return load(file, environ={"HOME": str(directory)}).config
 
@@ -106,14 +106,14 @@ async def new_key(config: Config, organizer: str, scopes: Sequence[Scope]) -> st
 
 
 @asynccontextmanager
-async def clients(**options: Any) -> AsyncIterator[Connect]:
+async def clients(**options: Any) -> AsyncIterator[ClientFactory]:
     """Yield a client factory, and close its clients on exit."""
     async with AsyncExitStack() as stack:
-        yield Connect(stack, options)
+        yield ClientFactory(stack, options)
 
 
 @asynccontextmanager
-async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Connect]:
+async def served(config: Config, *, decides: bool = True) -> AsyncIterator[ClientFactory]:
     """Serve a platform. If `decides` is false, only the registration service runs."""
     async with embedded(config, 8080) as platform:
         service = platform if decides else platform.registration
@@ -127,7 +127,7 @@ async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Conne
 
 
 @asynccontextmanager
-async def run_in_cluster(config: Config, *kinds: Kind) -> AsyncIterator[Connect]:
+async def run_in_cluster(config: Config, *kinds: Kind) -> AsyncIterator[ClientFactory]:
     """Start cluster services one after another, and yield a client factory for the last one."""
     tasks: list[asyncio.Task[None]] = []
     try:

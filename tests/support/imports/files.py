@@ -24,8 +24,8 @@ async def people(platform, event):
     return [(row["contact"]["name"], row["seats"][0]["category"], row["answers"]) for row in rows]
 
 
-ROOM = {"pools": [{"key": "main", "capacity": 100}]}
-LIST = b"Name,Email,Ticket\nAda,a@example.org,std\nByron,b@example.org,std\n"
+CAPACITY_100 = {"pools": [{"key": "main", "capacity": 100}]}
+TWO_ATTENDEES_CSV = b"Name,Email,Ticket\nAda,a@example.org,std\nByron,b@example.org,std\n"
 
 
 def ndjson(*rows):

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tests.support.domain.partition import category, event_spec, under_rules
+from tests.support.domain.partition import event_spec, make_ticket_type, under_rules
 from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms
@@ -30,7 +30,7 @@ class Books:
         ]
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14))
-        spec = event_spec(categories=(category("std", price_minor=100),), payment=terms)
+        spec = event_spec(categories=(make_ticket_type("std", price_minor=100),), payment=terms)
         self.event = self.decide(commands.CreateEvent(spec, "key")).event
         self.decide(commands.OpenEvent())
 

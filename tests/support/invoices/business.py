@@ -19,7 +19,7 @@ SELLER = {
     "vat_id": "DE123456788",
     "note": "We are an association.",
 }
-TAXED = {
+TAXED_EVENT = {
     "slug": "party",
     "payment": {"at_door": True},
     "categories": [
@@ -44,7 +44,7 @@ async def invoicing_platform(details=SELLER, rules_version=NEWEST_RULES, **chang
         if details:
             response = await platform.organizer.put("/v1/invoice-details", json=details)
             assert response.status_code == 200, response.text
-        yield platform, await platform.open_event(**(TAXED | changes))
+        yield platform, await platform.open_event(**(TAXED_EVENT | changes))
 
 
 async def request_invoice(platform, ref, buyer=COMPANY, status=200):

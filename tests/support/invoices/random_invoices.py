@@ -10,7 +10,7 @@ from veltrix.invoices.content import InvoiceBankAccount, InvoiceParty, InvoiceTe
 RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]
 """Combinations of VAT rates in basis points: 1,900 is 19%."""
 SELLER = InvoiceParty("Harbour & Sons", "Quay Street 1", "20457", "Hamburg", "DE", vat_id="DE123456788")
-SMALL = InvoiceParty("Small Club", "", "", "Hamburg", "DE", tax_number="22/815/08154")
+SELLER_WITHOUT_VAT_ID = InvoiceParty("Small Club", "", "", "Hamburg", "DE", tax_number="22/815/08154")
 BUYERS = [
     InvoiceParty("Ada <Lovelace>", country="DE"),
     InvoiceParty("Example Engines Ltd", "1 Example Road", "N1 1AA", "London", "GB", order="PO 7781"),
@@ -51,7 +51,7 @@ def any_invoice(random, currency=""):
         about="HC27-0001" if cancels else UNSET,
     )
     texts = InvoiceTexts(
-        random.choice([SELLER, SMALL]),
+        random.choice([SELLER, SELLER_WITHOUT_VAT_ID]),
         random.choice(BUYERS),
         exempt=random.choice(["", "No VAT under § 19 UStG"]),
         note=random.choice(["", "Thank you"]),
@@ -61,7 +61,7 @@ def any_invoice(random, currency=""):
     return invoice, texts
 
 
-NAMES = {
+NAMES_BY_SCRIPT = {
     "Chinese": "王小明",
     "Japanese": "さくら商事",
     "Korean": "한국전자",

@@ -32,7 +32,7 @@ class RecordedRequest:
 
 
 @dataclass
-class Shop:
+class RecordingShop:
     """An ASGI wrapper around a platform that records unauthenticated requests.
 
     `intercept` may return a status, body and headers to send instead. `rewrite_body` alters response bodies.
@@ -88,9 +88,9 @@ class Shop:
 
 
 @asynccontextmanager
-async def served_shop(settings: Any = FAST_SETTINGS) -> AsyncIterator[Shop]:
+async def served_shop(settings: Any = FAST_SETTINGS) -> AsyncIterator[RecordingShop]:
     """Serve a new platform on a loopback port, and yield the wrapper that records its requests."""
     async with running_platform(settings) as platform:
-        shop = Shop(platform)
+        shop = RecordingShop(platform)
         async with served_app(shop) as shop.url:
             yield shop

@@ -49,7 +49,7 @@ class Faults:
 
 
 @dataclass
-class Party:
+class FakeRegistration:
     """A stored registration. `need` counts the seats that it requires from each capacity pool."""
 
     id: str
@@ -110,7 +110,7 @@ class FakeServer:
         taken = self.taken()
         return any(taken[pool] + demand[pool] > self.capacity(pool) for pool in need if pool in demand)
 
-    def waiting(self) -> list[Party]:
+    def waiting(self) -> list[FakeRegistration]:
         """Return the waitlisted registrations in arrival order."""
         parties = [party for party in self.parties.values() if party.status == "waitlisted"]
         return sorted(parties, key=lambda party: party.offset)
@@ -160,7 +160,7 @@ class FakeServer:
             )
             seats.append({"number": number, "category": seat["category"], "status": "active"})
             self.next_seat += 1
-        party = Party(f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need)
+        party = FakeRegistration(f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need)
         response = self.accepted(party, offset)
         if not self.triggers("lose"):
             self.parties[party.id] = party
@@ -168,7 +168,7 @@ class FakeServer:
             party.name = "Somebody Else"
         return 201, response
 
-    def accepted(self, party: Party, offset: int) -> Json:
+    def accepted(self, party: FakeRegistration, offset: int) -> Json:
         """Return the response body for an accepted command."""
         return {
             "registration": {
@@ -196,7 +196,7 @@ class FakeServer:
         if party is None:
             return self.refused("unknown_registration", offset)
         response = self.accepted(
-            Party(party.id, party.offset, "cancelled", "", "", party.seats, party.need), offset
+            FakeRegistration(party.id, party.offset, "cancelled", "", "", party.seats, party.need), offset
         )
         if not self.faults.forget_cancel:
             party.status = "cancelled"
@@ -256,7 +256,7 @@ class FakeServer:
         as_of = {"partition": 0, "offset": 2_000_000 if self.faults.offsets_fall else self.next_offset}
         return {"event": self.spec["id"], "as_of": as_of, "pools": pools, "waiting": len(self.waiting())}
 
-    def answer(self, method: str, path: str, headers: Json, body: bytes) -> tuple[int, Json | bytes, Json]:
+    def respond(self, method: str, path: str, headers: Json, body: bytes) -> tuple[int, Json | bytes, Json]:
         """Return status, body and headers. Status 0 resets the connection, and -1 never responds."""
         path = path.partition("?")[0]
         if path.startswith("/v1/decisions/"):
@@ -320,7 +320,7 @@ class HttpConnection(asyncio.Protocol):
 
     def on_message_complete(self):
         method = self.parser.get_method().decode()
-        status, response, extra = self.server.answer(method, self.path, self.headers, self.body)
+        status, response, extra = self.server.respond(method, self.path, self.headers, self.body)
         if status == 0:
             self.transport.abort()
         if status <= 0:

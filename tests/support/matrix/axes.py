@@ -15,12 +15,12 @@ from tests.support.matrix.sales import (
     DAYS,
     DONATION,
     FIRST_DAY,
-    NEXT_STEP,
-    ORDINARY,
+    NEXT_PRICE_STEP_TYPE,
+    ORDINARY_TYPE,
     PARTY_SIZE,
     SLOT_DELAY,
     SLOT_LENGTH,
-    TESTED,
+    TESTED_TYPE,
     Json,
     Sale,
     category,
@@ -74,7 +74,7 @@ WAITING_WAYS = (*APPROVALS, Way.WAITLIST, *DRAWS, Way.LATE_PAYMENT)
 """Ways in which the order is placed before the interlude, and is admitted after it."""
 AMENDING_WAYS = (Way.ADDED_GUEST, Way.COMPANION, Way.CHANGE_OF_TYPE)
 """Ways that add a ticket of the tested type to a paid order for an ordinary ticket."""
-HOLDING_WAYS = (Way.ADDED_EXTRA, Way.TICKET_TRANSFER)
+WAYS_KEEPING_SEATS = (Way.ADDED_EXTRA, Way.TICKET_TRANSFER)
 """Ways in which the tickets are paid before the interlude, and keep their seats."""
 
 
@@ -89,7 +89,7 @@ def _slots(key: str, category_key: str) -> Json:
 
 
 def _question(key: str, kind: str, version: int = 1) -> Json:
-    question = {"key": key, "label": key, "kind": kind, "scope": "seat", "categories": [TESTED]}
+    question = {"key": key, "label": key, "kind": kind, "scope": "seat", "categories": [TESTED_TYPE]}
     return {"form": {"version": version, "questions": [question | {"required": True}]}}
 
 
@@ -104,7 +104,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "single day": Sale(days=(FIRST_DAY,)),
         "day ticket": _DAY_TICKET,
         "day ticket in a mixed party": _DAY_TICKET | Sale(mixed_party=True),
-        "entry time": Sale(event={"programme": [_slots("entry", TESTED)]}, seat={"slot": "entry/2"}),
+        "entry time": Sale(event={"programme": [_slots("entry", TESTED_TYPE)]}, seat={"slot": "entry/2"}),
         "appointment": _APPOINTMENT,
         "donation": Sale(event={"categories": [category(DONATION, 3000, admits=0, pools=[])]}),
     },
@@ -135,7 +135,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "early bird": Sale(
             event={
                 "pools": [{"key": "early", "capacity": 9}],
-                "categories": [category(NEXT_STEP, 5400, after=TESTED)],
+                "categories": [category(NEXT_PRICE_STEP_TYPE, 5400, after=TESTED_TYPE)],
             },
             ticket_type={"pools": ["early"]},
         ),
@@ -148,7 +148,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
     {"invoice": Sale(order={"invoice": BILLING_ADDRESS})},
     {
         "group ticket": Sale(
-            event={"categories": [category(ORDINARY, 6000, admits=3)]}, ticket_type={"admits": 3}
+            event={"categories": [category(ORDINARY_TYPE, 6000, admits=3)]}, ticket_type={"admits": 3}
         )
     },
 )

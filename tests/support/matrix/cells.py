@@ -31,7 +31,7 @@ FIXED_COMBINATIONS = (
 )
 DRAW_DELAY = timedelta(minutes=20)
 """The time between the interlude and the closing of a draw."""
-_SHARING_WAYS = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
+_WAYS_WITH_ALL_FEATURES = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
 """The ways that support every feature."""
 # Random feature combinations per way and interlude, in a sampled run and in a full run.
 COMBINATIONS, COMBINATIONS_IN_FULL = 1, 10
@@ -77,7 +77,11 @@ def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell
     needed = INTERLUDES[interlude].only_with
     features = list(needed or FEATURES)
     if not (full or needed or interlude in MAIN_INTERLUDES):
-        features = features[_SHARING_WAYS.index(way) :: len(_SHARING_WAYS)] if way in _SHARING_WAYS else []
+        features = (
+            features[_WAYS_WITH_ALL_FEATURES.index(way) :: len(_WAYS_WITH_ALL_FEATURES)]
+            if way in _WAYS_WITH_ALL_FEATURES
+            else []
+        )
     selections = [(), *((name,) for name in features)]
     if full or interlude in MAIN_INTERLUDES:
         selections += FIXED_COMBINATIONS

@@ -26,14 +26,14 @@ from tests.support.matrix.shop import PDF, Mail, RefusedError, Shop, expect
 from tests.support.money_stories.snapshot import ACTIVE, signed_total
 
 
-def places_of(*orders: Json) -> list[Json]:
+def active_items_of(*orders: Json) -> list[Json]:
     """Return the tickets and extras that are active or held."""
     seats = (seat for order in orders if order["status"] in ACTIVE for seat in order["seats"])
     return [seat for seat in seats if seat["status"] in ("active", "held")]
 
 
 def tickets_of(order: Json) -> list[Json]:
-    return [seat for seat in places_of(order) if "addon_to" not in seat and "part_of" not in seat]
+    return [seat for seat in active_items_of(order) if "addon_to" not in seat and "part_of" not in seat]
 
 
 def amount(name: str, *orders: Json) -> int:
@@ -47,8 +47,8 @@ def _names(seats: list[Json]) -> list[str]:
 
 def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: list[Mail]) -> None:
     """Check that nothing was issued or charged, and that a pending order is cancelled with a mail."""
-    expect("places", _names(places_of(*orders)), _names(places_of(*before)))
-    active, were_active = ([order for order in group if places_of(order)] for group in (orders, before))
+    expect("places", _names(active_items_of(*orders)), _names(active_items_of(*before)))
+    active, were_active = ([order for order in group if active_items_of(order)] for group in (orders, before))
     expect(
         "the orders are the same",
         [order["id"] for order in active] == [order["id"] for order in were_active],
@@ -66,14 +66,14 @@ def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: lis
 async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
     wanted = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
     admitting = [ticket.seat for ticket in outcome.tickets if ticket.seat["category"] != DONATION]
-    expect("places", _names(places_of(order)), _names(wanted + admitting * (shop.sale.admits - 1)))
+    expect("places", _names(active_items_of(order)), _names(wanted + admitting * (shop.sale.admits - 1)))
     expect("the total", amount("total", order), outcome.total_minor)
     if "hall" in shop.sale.event:
-        seats = {seat.get("spot") for seat in places_of(order)} - {None}
+        seats = {seat.get("spot") for seat in active_items_of(order)} - {None}
         expect("the number of reserved seats", len(seats), len(admitting) * shop.sale.admits)
         rows = {
             (seat.get("part_of", seat["number"]), seat["spot"].rpartition("/")[0])
-            for seat in places_of(order)
+            for seat in active_items_of(order)
             if "spot" in seat
         }
         expect("rows or tables, one for each ticket", len(rows), len(admitting))

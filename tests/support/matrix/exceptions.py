@@ -12,9 +12,9 @@ from tests.support.matrix.axes import (
     APPROVALS,
     DATE_CHANGES,
     DRAWS,
-    HOLDING_WAYS,
     SERIES_WAYS,
     WAITING_WAYS,
+    WAYS_KEEPING_SEATS,
     Way,
 )
 
@@ -74,7 +74,7 @@ class Excludes:
 Difference = Policy | Rule | Lacks | Excludes
 
 _STAFF = (Way.ORGANIZER_ADDS, Way.ALREADY_PAID, Way.IMPORT, Way.IMPORTED_EXPORT, Way.ADDED_GUEST)
-_EARLIER_TICKETS = (*WAITING_WAYS, *HOLDING_WAYS, *DATE_CHANGES)
+_EARLIER_TICKETS = (*WAITING_WAYS, *WAYS_KEEPING_SEATS, *DATE_CHANGES)
 _ON_SALE = (Policy.SALE_PERIOD, Policy.TYPE_SALE_PERIOD, Policy.WITHDRAWN_TYPE, Policy.HIDDEN_TYPE)
 
 EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
@@ -151,7 +151,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     ),
     (
         "The holder had a place on the days that are over.",
-        (*HOLDING_WAYS, Way.CHANGE_OF_TYPE),
+        (*WAYS_KEEPING_SEATS, Way.CHANGE_OF_TYPE),
         (Rule.PAYS_FOR_PAST_DAYS,),
     ),
     (
@@ -166,7 +166,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     ),
     (
         "The buyer is not there to choose again, so the order gets what can still be used.",
-        (*WAITING_WAYS, *HOLDING_WAYS),
+        (*WAITING_WAYS, *WAYS_KEEPING_SEATS),
         (Rule.DROPS_LAPSED_PARTS,),
     ),
     (

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from fractions import Fraction
 
-from tests.support.matrix.axes import AMENDING_WAYS, FILE_QUESTION, HOLDING_WAYS, Way
+from tests.support.matrix.axes import AMENDING_WAYS, FILE_QUESTION, WAYS_KEEPING_SEATS, Way
 from tests.support.matrix.cells import Cell
 from tests.support.matrix.exceptions import Difference, Excludes, Policy, Rule, lacking_fields
 from tests.support.matrix.sales import (
@@ -20,10 +20,10 @@ from tests.support.matrix.sales import (
     DAYS,
     DONATION,
     FIRST_DAY,
-    NEXT_STEP,
-    ORDINARY,
+    NEXT_PRICE_STEP_TYPE,
+    ORDINARY_TYPE,
     SLOT_DELAY,
-    TESTED,
+    TESTED_TYPE,
     Json,
     extras_of,
     without,
@@ -95,12 +95,15 @@ class Model:
 
     @property
     def _needs_next_step(self) -> bool:
-        return self._sale.is_step_sold_out and self._cell.way not in HOLDING_WAYS
+        return self._sale.is_step_sold_out and self._cell.way not in WAYS_KEEPING_SEATS
 
     def _is_refused(self, seats: list[Json]) -> bool:
         sale = self._sale
-        has_ended = self._is_over(sale.days[-1]) and self._cell.way not in (*AMENDING_WAYS, *HOLDING_WAYS)
-        is_full = sale.quota < len(seats) and self._cell.way not in (*HOLDING_WAYS, Way.CHANGE_OF_TYPE)
+        has_ended = self._is_over(sale.days[-1]) and self._cell.way not in (
+            *AMENDING_WAYS,
+            *WAYS_KEEPING_SEATS,
+        )
+        is_full = sale.quota < len(seats) and self._cell.way not in (*WAYS_KEEPING_SEATS, Way.CHANGE_OF_TYPE)
         is_full |= self._needs_next_step and Rule.NEXT_PRICE_STEP not in self._differences
         is_dearer = _price(sale.ticket_type) > _price(self._cell.before.ticket_type)
         if has_ended or is_full or (is_dearer and Rule.NO_DEARER_DATE in self._differences):
@@ -129,7 +132,7 @@ class Model:
             return None
         has_begun = self._interlude.until > DAYS[FIRST_DAY] + SLOT_DELAY
         is_too_late = has_begun and Policy.BEGUN_SLOT not in self._differences
-        if "slot" in seat and self._cell.way in HOLDING_WAYS:
+        if "slot" in seat and self._cell.way in WAYS_KEEPING_SEATS:
             is_too_late = False  # the ticket has its slot already
         if self._interlude.cancels_slot or is_too_late or not self._is_day_usable(FIRST_DAY):
             return None if "slot" in seat else without(seat, "timed_addons")
@@ -163,7 +166,11 @@ class Model:
     def _ticket(self, seat: Json) -> Ticket:
         offered = self._cell.before.categories[seat["category"]]
         keeps_price = Rule.KEEPS_LIST_PRICE in self._differences
-        step = NEXT_STEP if self._needs_next_step and seat["category"] == TESTED else seat["category"]
+        step = (
+            NEXT_PRICE_STEP_TYPE
+            if self._needs_next_step and seat["category"] == TESTED_TYPE
+            else seat["category"]
+        )
         price = seat.get("price_minor", _price(offered if keeps_price else self._sale.categories[step]))
         price = 0 if Rule.PREPAID in self._differences else int(price * self._share(seat))
         starts = [
@@ -180,7 +187,7 @@ class Model:
         )
 
     def _uses_code(self, seat: Json) -> bool:
-        is_added = seat["category"] == TESTED and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
+        is_added = seat["category"] == TESTED_TYPE and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
         is_discount = any("discount" in code for code in self._sale.event.get("access_codes", ()))
         is_exempt = is_added or (is_discount and seat["category"] == DONATION)
         return "access_code" in self._order and not is_exempt
@@ -189,7 +196,7 @@ class Model:
         """Return the part of a ticket's days that is charged. A recorded past visit costs the full price."""
         if seat["category"] == DONATION:
             return Fraction(1)
-        had_place = self._cell.way in AMENDING_WAYS and seat["category"] == ORDINARY
+        had_place = self._cell.way in AMENDING_WAYS and seat["category"] == ORDINARY_TYPE
         joins_late = self._sale.event.get("prorated") and not (
             had_place or self._is_freely_priced(seat) or Rule.PAYS_FOR_PAST_DAYS in self._differences
         )

@@ -15,7 +15,7 @@ from tests.support.matrix.exceptions import Lacks, differences_of
 from tests.support.matrix.model import Model, Outcome
 from tests.support.matrix.sales import BEFORE_EVENT, DAYS, LAST_DAY, Json
 from tests.support.matrix.scripts import SCRIPTS
-from tests.support.matrix.shop import WORK_S, Client, Mail, RefusedError, Shop, WrongCellError, expect
+from tests.support.matrix.shop import WORK_S, Client, Mail, ModelMismatchError, RefusedError, Shop, expect
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import SELLER
 from tests.support.money_stories.transport import Transport
@@ -43,7 +43,7 @@ async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
         try:
             if moment := await anext(timelines[cell], None):
                 resume_times[cell] = moment
-        except (WrongCellError, RefusedError) as error:
+        except (ModelMismatchError, RefusedError) as error:
             mismatches.append(f"{cell}: {error}")
 
     while resume_times:
@@ -84,7 +84,7 @@ async def _play(shop: Shop) -> Timeline:
         checks.check_refusal(shop, before, orders, mails)
         return
     async for moment in _use_tickets(
-        shop, list(filter(checks.places_of, orders)), mails[earlier_mails:], outcome
+        shop, list(filter(checks.active_items_of, orders)), mails[earlier_mails:], outcome
     ):
         yield moment
 
@@ -110,7 +110,7 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
     expect("the status after paying", order["status"], "confirmed")
     if len(outcome.tickets) > 1 and interlude.until == BEFORE_EVENT and not interlude.cancels_day:
         await checks.check_return(shop, own_path, order, outcome)
-    code = [seat["ticket"] for seat in checks.places_of(order) if "ticket" in seat][-1]
+    code = [seat["ticket"] for seat in checks.active_items_of(order) if "ticket" in seat][-1]
     if arrival:
         yield arrival
         expect("admitted at the mailed time", await checks.door_admits(shop, code), True)

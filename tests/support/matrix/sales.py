@@ -19,7 +19,7 @@ DAY_LENGTH, SLOT_LENGTH = timedelta(hours=8), timedelta(hours=2)
 SLOT_DELAY = timedelta(hours=3)
 """The offset of the ordered slot from the start of its day. It is not the earliest slot."""
 BEFORE_EVENT = datetime(2031, 3, 14, 10, tzinfo=UTC)
-TESTED, ORDINARY, NEXT_STEP = "tested", "ordinary", "regular"
+TESTED_TYPE, ORDINARY_TYPE, NEXT_PRICE_STEP_TYPE = "tested", "ordinary", "regular"
 """Ticket type keys: the type that test cases vary, a plain one, and the first one's next price step."""
 DONATION = "donation"
 """The key of a ticket type that, if the event has it, replaces the first ticket of the order."""
@@ -63,7 +63,7 @@ class Sale:
         """The request bodies of the ordered tickets."""
         seats = [self.seat] * PARTY_SIZE
         if self.mixed_party:
-            seats[0] = {"category": ORDINARY} | select(self.seat, "spot")
+            seats[0] = {"category": ORDINARY_TYPE} | select(self.seat, "spot")
         if DONATION in self.categories:
             seats[0] = {"category": DONATION}
         return [
@@ -80,7 +80,7 @@ class Sale:
             "categories": list(self.categories.values()),
             "pools": [*self.event["pools"], {"key": "quota", "capacity": self.quota * self.admits}],
         }
-        if NEXT_STEP in self.categories:
+        if NEXT_PRICE_STEP_TYPE in self.categories:
             body = self._with_equal_steps(body)
         if len(periods) == 1:
             return body | select(periods[0], "starts_at", "ends_at")
@@ -92,9 +92,9 @@ class Sale:
         body = deepcopy(body)
         rows = (item["slots"] for item in body.get("programme", ()))
         for part in (*rows, *body.get("form", {}).get("questions", ())):
-            if TESTED in part["categories"]:
-                part["categories"].append(NEXT_STEP)
-        step = next(category for category in body["categories"] if category["key"] == NEXT_STEP)
+            if TESTED_TYPE in part["categories"]:
+                part["categories"].append(NEXT_PRICE_STEP_TYPE)
+        step = next(category for category in body["categories"] if category["key"] == NEXT_PRICE_STEP_TYPE)
         step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at", "admits")
         return body
 
@@ -156,7 +156,7 @@ BASE = Sale(
         "title": "Spring Fair",
         "time_zone": "UTC",
         "pools": [{"key": "room", "capacity": 24}, {"key": "extras", "capacity": 24}],
-        "categories": [category(ORDINARY, 6000)],
+        "categories": [category(ORDINARY_TYPE, 6000)],
         "payment": {
             "at_door": True,
             "transfer": {"account_holder": "Example Society", "iban": "DE89370400440532013000", "days": 3},
@@ -164,9 +164,9 @@ BASE = Sale(
         "refund_steps": ({"hours": 24, "percent": 80},),
         "reminders": [],
     },
-    ticket_type=category(TESTED, 4800),
+    ticket_type=category(TESTED_TYPE, 4800),
     order={"payment": "at_door"},
-    seat={"category": TESTED},
+    seat={"category": TESTED_TYPE},
     quota=20,
     days=tuple(DAYS),
 )

@@ -12,7 +12,15 @@ from functools import partial
 
 from tests.support.matrix.axes import Way
 from tests.support.matrix.checks import tickets_of
-from tests.support.matrix.sales import ORDINARY, PARTY_SIZE, TESTED, Json, extras_of, select, without
+from tests.support.matrix.sales import (
+    ORDINARY_TYPE,
+    PARTY_SIZE,
+    TESTED_TYPE,
+    Json,
+    extras_of,
+    select,
+    without,
+)
 from tests.support.matrix.shop import WORK_S, RefusedError, Shop, expect
 
 Script = AsyncIterator[None]
@@ -88,7 +96,7 @@ async def approval(shop: Shop, *, declined: bool = False) -> Script:
 
 
 async def waitlist(shop: Shop) -> Script:
-    earlier = await shop.buy(seats=[{"category": ORDINARY}] * PARTY_SIZE, contact=shop.new_contact())
+    earlier = await shop.buy(seats=[{"category": ORDINARY_TYPE}] * PARTY_SIZE, contact=shop.new_contact())
     expect("the status", (await shop.order())["status"], "waitlisted")
     yield
     await shop.post(f"{earlier['path']}/cancel", {})
@@ -128,7 +136,7 @@ async def companion(shop: Shop) -> Script:
 async def change_of_type(shop: Shop) -> Script:
     """Change a ticket's type. The order is unpaid, so that the cheaper type causes no cancellation fee."""
     order = await shop.order(
-        seats=[select(shop.sale.party[0], "category"), {"category": ORDINARY}], payment="at_door"
+        seats=[select(shop.sale.party[0], "category"), {"category": ORDINARY_TYPE}], payment="at_door"
     )
     yield
     body = shop.sale.party[-1] | {"seat": order["seats"][-1]["number"]}
@@ -166,7 +174,7 @@ async def several_dates(shop: Shop) -> Script:
 
 
 async def visit_with_pass(shop: Shop) -> Script:
-    offer = {"visits": 3, "price": {"amount_minor": 9000}, "ticket": TESTED}
+    offer = {"visits": 3, "price": {"amount_minor": 9000}, "ticket": TESTED_TYPE}
     sale = await shop.post(f"/v1/series/{shop.series}/cards", offer)
     await asyncio.sleep(WORK_S)
     fields: Json = {"payment": "transfer", "answers": {"begin": True}}

@@ -34,13 +34,13 @@ class RefusedError(Exception):
     """A request got a status of 4xx."""
 
 
-class WrongCellError(Exception):
+class ModelMismatchError(Exception):
     """The product differs from the model."""
 
 
 def expect(subject: str, actual: object, expected: object) -> None:
     if actual != expected:
-        raise WrongCellError(f"{subject}: {actual}, expected {expected}")
+        raise ModelMismatchError(f"{subject}: {actual}, expected {expected}")
 
 
 @dataclass
@@ -83,7 +83,7 @@ class Client:
             body = json.dumps(body).encode()
         response = await self.transport.request(method, path, headers, body or b"")
         if not response.ok:
-            error = RefusedError if response.status < 500 else WrongCellError
+            error = RefusedError if response.status < 500 else ModelMismatchError
             details = response.json if response.content.startswith(b"{") else {}
             route = re.sub(r"\w{20,}", "…", path)
             raise error(
@@ -131,7 +131,7 @@ class Shop:
                     await self.post(path, attempt, public=public)
                 except RefusedError:
                     continue
-                raise WrongCellError(f"'{name}' is accepted, although the way is declared to lack it")
+                raise ModelMismatchError(f"'{name}' is accepted, although the way is declared to lack it")
         return await self.post(path, supported, public=public)
 
     async def mails(self) -> list[Mail]:
@@ -142,7 +142,7 @@ class Shop:
         for mail in reversed(await self.mails()):
             if match := re.search(pattern, mail.text):
                 return match[1]
-        raise WrongCellError(f"no mail has {pattern}")
+        raise ModelMismatchError(f"no mail has {pattern}")
 
     # The organizer
 

@@ -19,7 +19,7 @@ MESSAGE_TEXTS = {
     "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},
     "de": {"subject": "Neues: {{ title }}", "text": "Hallo {{ name }}, bitte eine Tasse mitbringen."},
 }
-NOW = {"when": "now"}
+SEND_NOW = {"when": "now"}
 
 
 class MessageHarness:

@@ -12,7 +12,7 @@ from tests.support.money_stories.ticket_steps import BASKETS, PURCHASES_MAX
 from tests.support.money_stories.world import CashPayment
 
 
-def _scan(player: Player) -> dict[str, str]:
+def _new_scan_id(player: Player) -> dict[str, str]:
     return {"scan_id": f"scan-{len(player.lines):08d}"}
 
 
@@ -29,9 +29,11 @@ async def sell_at_door(player: Player, choose: Chooser):
     player.narrate(
         f"{buyer} gets {basket} at the box office ({paid_by or 'reserved'}{', undone' * is_mistake})."
     )
-    sale = await player.act(None, path, {"seats": seats, "paid_by": paid_by} | buyer.contact | _scan(player))
+    sale = await player.act(
+        None, path, {"seats": seats, "paid_by": paid_by} | buyer.contact | _new_scan_id(player)
+    )
     if sale.ok and is_mistake:
-        await player.act(None, f"{path}/{sale.json['registration']}/undo", _scan(player))
+        await player.act(None, f"{path}/{sale.json['registration']}/undo", _new_scan_id(player))
     elif sale.ok and paid_by:
         player.world.cash.append(CashPayment((buyer,), sale.json["registration"], sale.json["paid_minor"], 0))
 
@@ -42,7 +44,7 @@ async def refund_at_door(player: Player, choose: Chooser):
     ticket = choose((seat for seat in seats if seat.get("ticket")), lambda seat: seat["category"])
     player.narrate(f"{actor} returns a {ticket['category']} ticket at the box office.")
     path = f"/v1/events/{actor.registration.event.id}/door-refunds"
-    body = {"ticket": ticket["ticket"]} | _scan(player)
+    body = {"ticket": ticket["ticket"]} | _new_scan_id(player)
     preview, refund = (
         await player.act(None, path, body | {"dry_run": True}),
         await player.act(None, path, body),

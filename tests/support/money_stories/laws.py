@@ -162,15 +162,15 @@ def journal_agrees_with_the_world(player: Player) -> Violations:
             "card refunds", person, _refunded(online) + _sending(online), world.refunded_to_card(person)
         )
         yield from _compare("waiting refunds", person, _sending(online), world.waiting_for_balance(person))
-        if by_bank + _waiting(snapshot, person) < world.paid_by_bank(person):
+        if by_bank + _unmatched_transfers(snapshot, person) < world.paid_by_bank(person):
             detail = f"{person} transferred {euros(world.paid_by_bank(person))}, and has {euros(by_bank)}"
             yield Violation(Law.ACCOUNTS, "a bank transfer is not recorded as its payer's", detail)
     for purchase in world.purchases:
         people = purchase.people
         offline = [entry for entry in snapshot.entries(*people) if entry["source"] != "provider"]
         received, refunded = (
-            _received(offline) + _waiting(snapshot, *people),
-            _refunded(offline) + _executed(world, purchase),
+            _received(offline) + _unmatched_transfers(snapshot, *people),
+            _refunded(offline) + _refunded_by_open_files(world, purchase),
         )
         yield from _compare(
             "other payments", purchase, received, world.paid_by(*people) - world.paid_by_card(*people)
@@ -200,7 +200,7 @@ def _sending(entries: list[Json]) -> int:
     return pot_balance(entries, "sending")
 
 
-def _waiting(snapshot: Snapshot, *people: Person) -> int:
+def _unmatched_transfers(snapshot: Snapshot, *people: Person) -> int:
     """Sum these people's bank transfers that await the organizer's decision."""
     return sum(
         question["amount_minor"]
@@ -209,7 +209,7 @@ def _waiting(snapshot: Snapshot, *people: Person) -> int:
     )
 
 
-def _executed(world: World, purchase: Purchase) -> int:
+def _refunded_by_open_files(world: World, purchase: Purchase) -> int:
     """Return what the bank has refunded by files that the organizer has not marked as sent yet."""
     return sum(
         minor
@@ -265,10 +265,10 @@ def rows_never_change(player: Player) -> Violations:
 def balances_agree_with_the_world(player: Player) -> Violations:
     world, snapshot = player.world, player.snapshot
     for purchase in world.purchases:
-        recorded = snapshot.amount(purchase, "paid") + _waiting(snapshot, *purchase.people)
+        recorded = snapshot.amount(purchase, "paid") + _unmatched_transfers(snapshot, *purchase.people)
         recorded += snapshot.amount(purchase, "charged_back")
         real = world.kept_for(purchase)
-        sending = _executed(world, purchase) + world.waiting_for_balance(*purchase.people)
+        sending = _refunded_by_open_files(world, purchase) + world.waiting_for_balance(*purchase.people)
         if recorded - sending != real:
             symptom = (
                 "money is recorded that is gone" if recorded - sending > real else "money is not recorded"
@@ -285,7 +285,7 @@ def balances_agree_with_the_world(player: Player) -> Violations:
         yield Violation(Law.ACCOUNTS, "the online books differ from the provider's", detail)
 
 
-def nobody_sees_others(player: Player) -> Violations:
+def no_private_data_leaks(player: Player) -> Violations:
     for sighting in player.sightings:
         for secret, owner in _secrets(player, sighting):
             if owner is not sighting.person:
@@ -379,7 +379,7 @@ def codes_keep_their_limit(player: Player) -> Violations:
         yield Violation(Law.CODES, "a code is used too often", f"{count} tickets")
 
 
-def paid_elsewhere_is_not_ours(player: Player) -> Violations:
+def external_payments_are_not_charged(player: Player) -> Violations:
     """Check that a ticket paid outside the platform is never charged again.
 
     The other laws ensure that the amount is neither counted nor refunded, because `World` does not contain
@@ -436,15 +436,15 @@ STANDING_LAWS = (
     balances_agree_with_the_world,
     rows_never_change,
     chargebacks_follow_the_provider,
-    nobody_sees_others,
+    no_private_data_leaks,
     visits_are_conserved,
     places_have_one_ticket,
     codes_keep_their_limit,
-    paid_elsewhere_is_not_ours,
+    external_payments_are_not_charged,
 )
 
 
-async def closed_months_stay(player: Player) -> AsyncIterator[Violation]:
+async def closed_months_are_unchanged(player: Player) -> AsyncIterator[Violation]:
     for month, closed in player.closed_months.items():
         before, after = closed.parts(), (await player.make_books(month)).parts()
         if part := next((name for name in before if before[name] != after[name]), None):

@@ -82,7 +82,11 @@ MUTANTS = (
         "making the books does not close the month",
         Law.CLOSED_MONTH,
         308,
-        Patch("veltrix.invoices.accounting_reader", "closes = closing is None and", "closes = False and"),
+        Patch(
+            "veltrix.invoices.accounting_reader",
+            "should_close = closing is None and",
+            "should_close = False and",
+        ),
     ),
     MoneyMutant(
         "a bank refund belongs to the present holder",
@@ -146,8 +150,8 @@ MUTANTS = (
         244,
         Patch(
             "veltrix.invoices.issuing",
-            "self.bills.load(registration, subject.order)",
-            "self.bills.load(registration, min(orders_of(registration), key=subject.order.__eq__))",
+            "self.bills.load(registration, access.order)",
+            "self.bills.load(registration, min(orders_of(registration), key=access.order.__eq__))",
         ),
     ),
     MoneyMutant(

@@ -35,7 +35,7 @@ Follow-up work is briefly only in a process's memory. If it is stored later than
 BUSY_POLL_MAX_S = 1.0
 DEADLINE_S = limits.SERIES_AGAIN_MS / 1000 + 2 * limits.SERIES_LOOK_S
 """The longest recovery time, which a series needs if its process dies just before starting its first job."""
-UNDECIDED = (202, 429, 503)
+RETRY_STATUSES = (202, 429, 503)
 SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT": "4 s"}
 
 
@@ -123,13 +123,13 @@ class ClusterTransport:
     can_skip_time = False
 
     def __init__(self, shared: SharedCluster, organizer: str, api_key: str, stripe: StripeDouble) -> None:
-        self._stage = shared
+        self._shared = shared
         self.organizer, self.api_key, self.provider = organizer, api_key, stripe
         self._idle = Backlog((), 0)
         self._mails_read: set[str] = set()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
-        shared, is_new_change = self._stage, method != "GET"
+        shared, is_new_change = self._shared, method != "GET"
         async with asyncio.timeout(DEADLINE_S):
             while True:
                 server = await shared.killer.server()
@@ -141,7 +141,7 @@ class ClusterTransport:
                 with suppress(httpx.TransportError):
                     url = server.watch + path
                     response = await shared.client.request(method, url, headers=headers, content=body)
-                    if response.status_code not in UNDECIDED:
+                    if response.status_code not in RETRY_STATUSES:
                         return Response(response.status_code, response.content)
                 await asyncio.sleep(POLL_S)
 
@@ -169,16 +169,16 @@ class ClusterTransport:
             "SELECT id FROM notification.notices WHERE organizer = $1 AND status = 'accepted' ORDER BY place"
         )
         mails = []
-        for (notice,) in await self._stage.database.fetch(sent, self.organizer):
+        for (notice,) in await self._shared.database.fetch(sent, self.organizer):
             if notice not in self._mails_read:
                 self._mails_read.add(notice)
-                content = (self._stage.cluster.directory / "spool" / f"{notice}.eml").read_bytes()
+                content = (self._shared.cluster.directory / "spool" / f"{notice}.eml").read_bytes()
                 mails.append((parseaddr(email.message_from_bytes(content)["to"])[1], content))
         return mails
 
     def new_errors(self) -> list[str]:
-        errors = self._stage.killer.errors[:]
-        self._stage.killer.errors.clear()
+        errors = self._shared.killer.errors[:]
+        self._shared.killer.errors.clear()
         return errors
 
     def now(self) -> datetime:
@@ -188,4 +188,4 @@ class ClusterTransport:
         raise NotImplementedError
 
     async def _backlog(self) -> Backlog:
-        return await read_backlog(self._stage.database, self.organizer)
+        return await read_backlog(self._shared.database, self.organizer)

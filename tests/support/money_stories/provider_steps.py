@@ -78,9 +78,9 @@ async def pay_out(player: Player, _choose: Chooser):
 
 async def charge_account_fee(player: Player, _choose: Chooser):
     player.narrate("The provider charges 2.50 for the account.")
-    player.world.provider.move("fee", player.world.provider.units(-250))
+    player.world.provider.record_transaction("fee", player.world.provider.units(-250))
 
 
 async def sell_in_other_shop(player: Player, _choose: Chooser):
     player.narrate("Another shop takes 12.00 on the same account.")
-    player.world.provider.move("charge", *map(player.world.provider.units, (1200, 30)))
+    player.world.provider.record_transaction("charge", *map(player.world.provider.units, (1200, 30)))

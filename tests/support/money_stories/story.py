@@ -98,7 +98,7 @@ BOX_OFFICE_WEIGHTS: dict[Action, float] = {
     box_office_steps.refund_at_door: 20,
 }
 BOX_OFFICE_SEEDS = range(209, sys.maxsize, 22)
-MOVE_IN_EVERY = 27
+IMPORT_EVERY = 27
 """Every nth story begins with an import instead of an order."""
 DAYS_WEIGHTS: dict[Action, float] = {money_steps.cancel_day: 15}
 DAYS_EVERY = 53
@@ -172,7 +172,7 @@ ACTIONS = {
     )
 }
 KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
-DRAWS_MAX = 300
+STEP_ATTEMPTS_MAX = 300
 LATE_WORK_S = 30
 """How long to wait for late background work before reporting a violation."""
 IRREPARABLE = (Law.NO_ERRORS, Law.PRIVACY)
@@ -229,7 +229,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
     try:
         await player.set_up()
         if steps is None:
-            attempts = _draw(Random(f"steps {seed}"), story)
+            attempts = _random_steps(Random(f"steps {seed}"), story)
         else:
             attempts = ((ACTIONS[step.action], Chooser(iter(step.choices))) for step in steps)
         for action, choose in attempts:
@@ -250,7 +250,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
     return story
 
 
-def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
+def _random_steps(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
     length = random.randint(9, 15)
     themes = [name for name in THEMES if name != "passes"]
     theme = "passes" if story.setup.kind == "pass" and random.random() < 0.7 else random.choice(themes)
@@ -269,11 +269,11 @@ def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
         BOX_OFFICE_WEIGHTS if story.seed in BOX_OFFICE_SEEDS or "box office" in story.setup.venue else {}
     )
     weights |= VENUE_WEIGHTS if story.setup.venue else {}
-    if story.seed % MOVE_IN_EVERY == 0:
+    if story.seed % IMPORT_EVERY == 0:
         yield ticket_steps.move_in, Chooser(random)
     yield venue_steps.order_with_limited_code, Chooser(random)
     yield admission_steps.order_party if story.setup.admission else ticket_steps.order, Chooser(random)
-    for action in random.choices(list(weights), list(weights.values()), k=DRAWS_MAX):
+    for action in random.choices(list(weights), list(weights.values()), k=STEP_ATTEMPTS_MAX):
         if len(story.steps) < length:
             yield action, Chooser(random)
     yield LAST_STEP, Chooser(random)
@@ -299,7 +299,7 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
 async def _check(player: Player) -> list[Violation]:
     while True:
         await player.open_links()
-        violations = [violation async for violation in laws.closed_months_stay(player)]
+        violations = [violation async for violation in laws.closed_months_are_unchanged(player)]
         violations += [violation for law in laws.STANDING_LAWS for violation in law(player)]
         is_final = any(violation.law in IRREPARABLE for violation in violations)
         if is_final or not await player.transport.resumes(LATE_WORK_S if violations else 0):

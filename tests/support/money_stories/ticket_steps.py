@@ -79,7 +79,9 @@ def _seats_of(basket: str) -> list[Json]:
     return [{"category": key, "addons": addons} for key, *addons in tickets]
 
 
-def _with_tickets(player: Player, choose: Chooser, *, of_cancelled_events: bool = False) -> Actor:
+def _choose_actor_with_tickets(
+    player: Player, choose: Chooser, *, of_cancelled_events: bool = False
+) -> Actor:
     """Choose a registration with tickets, and who acts on it: usually its holder, sometimes the organizer."""
     actors = player.organizer() if choose.chance(3) else player.holders()
     return choose(
@@ -89,14 +91,14 @@ def _with_tickets(player: Player, choose: Chooser, *, of_cancelled_events: bool 
     )
 
 
-def _seat(choose: Chooser, seats: list[Json]) -> Json:
+def _choose_item(choose: Chooser, seats: list[Json]) -> Json:
     return choose(seats, lambda seat: seat["category"])
 
 
 async def add_meal(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
-    actor = _with_tickets(player, choose)
-    ticket = _seat(choose, actor.registration.tickets)
+    actor = _choose_actor_with_tickets(player, choose)
+    ticket = _choose_item(choose, actor.registration.tickets)
     player.narrate(f"{actor} adds a meal to a {ticket['category']} ticket.")
     await player.act(actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "meal"})
 
@@ -111,10 +113,10 @@ async def add_ticket(player: Player, choose: Chooser):
 
 async def change_ticket(player: Player, choose: Chooser):
     require(player.setup.kind != "pass")
-    actor = _with_tickets(player, choose)
-    ticket = _seat(choose, actor.registration.tickets)
+    actor = _choose_actor_with_tickets(player, choose)
+    ticket = _choose_item(choose, actor.registration.tickets)
     category = choose(key for key in TICKETS if key != ticket["category"])
-    released = _released(player, actor)
+    released = _refunded_or_owed(player, actor)
     player.narrate(f"{actor} changes a {ticket['category']} ticket to {category}.")
     await player.act(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
     if actor.person is None or actor.registration.amount("due"):
@@ -123,13 +125,13 @@ async def change_ticket(player: Player, choose: Chooser):
     prices = {seat["number"]: seat["price"]["amount_minor"] for seat in seats}
     difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[category]))
     promised = difference * REFUND_PERCENT[player.setup.terms] // 100
-    if (refunded := _released(player, actor) - released) > promised + 1:
+    if (refunded := _refunded_or_owed(player, actor) - released) > promised + 1:
         detail = f"{euros(refunded)} is refunded, {euros(promised)} was promised"
         return [Violation(Law.DECISIONS, "a cheaper ticket ignores the refund terms", detail)]
     return None
 
 
-def _released(player: Player, actor: Actor) -> int:
+def _refunded_or_owed(player: Player, actor: Actor) -> int:
     """Sum the sent and the approved refunds, counting those that are queued at the provider only once."""
     world, purchase = player.world, actor.purchase
     sent = world.refunded_for(purchase) - world.waiting_for_balance(*purchase.people)
@@ -137,9 +139,9 @@ def _released(player: Player, actor: Actor) -> int:
 
 
 async def cancel(player: Player, choose: Chooser):
-    actor = _with_tickets(player, choose)
+    actor = _choose_actor_with_tickets(player, choose)
     if len(actor.registration.seats) > 1 and not choose.chance(4):
-        seat = _seat(choose, actor.registration.seats)
+        seat = _choose_item(choose, actor.registration.seats)
         player.narrate(f"{actor} cancels a {seat['category']}.")
         await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
     elif player.setup.kind == "course" or (player.setup.kind == "series" and choose.chance(4)):
@@ -187,11 +189,11 @@ async def cancel_event(player: Player, choose: Chooser):
 
 async def transfer(player: Player, choose: Chooser):
     """Transfer all tickets to a new holder, or one ticket either directly or through an offer."""
-    actor = _with_tickets(player, choose, of_cancelled_events=choose.chance(8))
+    actor = _choose_actor_with_tickets(player, choose, of_cancelled_events=choose.chance(8))
     # Holders may not transfer a pass, so try that only rarely.
     require(actor.person is None or "card" not in actor.registration.data or choose.chance(5))
     way = choose(["all tickets", "one seat", "an offer"])
-    ticket = _seat(choose, actor.registration.tickets) if way != "all tickets" else None
+    ticket = _choose_item(choose, actor.registration.tickets) if way != "all tickets" else None
     name = choose(player.world.unused_names())
     registration, purchase = actor.registration, actor.purchase
     before = money_position(player.snapshot, purchase)
@@ -234,7 +236,7 @@ async def transfer(player: Player, choose: Chooser):
 
 async def rebook(player: Player, choose: Chooser):
     require(player.setup.kind != "event")
-    actor = _with_tickets(player, choose, of_cancelled_events=True)
+    actor = _choose_actor_with_tickets(player, choose, of_cancelled_events=True)
     offers = await player.request(actor.person, "GET", f"{actor.path}/other-dates")
     offered = [item["event"] for item in offers.json["items"]] if offers.ok else []
     target = choose(event for event in player.events if event.id in offered)

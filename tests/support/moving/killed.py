@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 KILLED: Final = -9
-_CHANGES: Final = frozenset(
+_FILE_CHANGE_EVENTS: Final = frozenset(
     {
         "os.rename",
         "os.remove",
@@ -27,7 +27,7 @@ _CHANGES: Final = frozenset(
         "shutil.rmtree",
     }
 )
-_WRITES: Final = ("INSERT", "UPDATE", "DELETE", "CREATE", "ALTER", "DROP", "REPLACE")
+_SQL_WRITES: Final = ("INSERT", "UPDATE", "DELETE", "CREATE", "ALTER", "DROP", "REPLACE")
 _connect, _sync = sqlite3.connect, os.fsync
 _forks = multiprocessing.get_context("forkserver")
 _forks.set_forkserver_preload(["tests.support.moving.preloaded"])
@@ -55,7 +55,7 @@ class _Countdown:
 
     def watch(self, event: str, arguments: tuple[Any, ...]) -> None:
         """Count file changes. This is an audit hook (PEP 578)."""
-        if event in _CHANGES or (event == "open" and _writes(arguments)):
+        if event in _FILE_CHANGE_EVENTS or (event == "open" and _writes(arguments)):
             self.change()
 
     def connect(self, *arguments: Any, **options: Any) -> sqlite3.Connection:
@@ -94,7 +94,7 @@ class _Countdown:
 
     def _statement(self, connection: sqlite3.Connection, statement: str) -> None:
         word = statement.lstrip()[:6].upper()
-        if word == "COMMIT" or (word.startswith(_WRITES) and not connection.in_transaction):
+        if word == "COMMIT" or (word.startswith(_SQL_WRITES) and not connection.in_transaction):
             self.change()
 
 

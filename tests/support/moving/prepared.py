@@ -107,7 +107,7 @@ port = 0
     async def run(self, kind: str) -> str:
         """Start a service, and return its URL once it is ready."""
         env = _environment() | {"VELTRIX_LOGGING_FORMAT": "json"}
-        process = await veltrix("run", kind, "--config", str(self.file), env=env, one_output=True)
+        process = await veltrix("run", kind, "--config", str(self.file), env=env, merge_stderr=True)
         ready: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self.running.append((process, asyncio.create_task(_read(process, ready))))
         return await asyncio.wait_for(ready, WAIT_S)

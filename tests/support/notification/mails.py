@@ -34,7 +34,7 @@ SEATS = (
     Ticket(number=17, category="std", price_minor=4900, currency="EUR"),
     Ticket(number=18, category="stu", price_minor=1950, currency="EUR"),
 )
-GUEST_SEAT = replace(
+GUEST_TICKET = replace(
     SEATS[1], holder=2, box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, form_version=1, sealed=b"")
 )
 HELD, CONFIRMED, WAITLISTED = (
@@ -43,9 +43,9 @@ HELD, CONFIRMED, WAITLISTED = (
     RegistrationStatus.WAITLISTED,
 )
 # The registration status in which each kind of notice is sent.
-STATUS = {kind: kind.spec.status for kind in NoticeKind if kind.spec.status}
-STATUS[NoticeKind.TICKET_WITHDRAWN] = RegistrationStatus.CANCELLED
-FOR_SINGLE = {NoticeKind.TICKET, NoticeKind.TICKET_WITHDRAWN}
+STATUS_BY_KIND = {kind: kind.spec.status for kind in NoticeKind if kind.spec.status}
+STATUS_BY_KIND[NoticeKind.TICKET_WITHDRAWN] = RegistrationStatus.CANCELLED
+SINGLE_TICKET_KINDS = {NoticeKind.TICKET, NoticeKind.TICKET_WITHDRAWN}
 
 
 def event(**changes: Any) -> Event:
@@ -91,12 +91,12 @@ def notice_data(
     seq: int = 42,
 ) -> NoticeData:
     """Build the data of a notice for the contact or, if `single`, for the holder of one ticket."""
-    single = kind in FOR_SINGLE if single is None else single
+    single = kind in SINGLE_TICKET_KINDS if single is None else single
     if about is None:
-        about = registration(STATUS.get(kind, CONFIRMED))
+        about = registration(STATUS_BY_KIND.get(kind, CONFIRMED))
         if single:
-            about = replace(about, seats=(SEATS[0], GUEST_SEAT))
-    box = GUEST_SEAT.box if single else about.box
+            about = replace(about, seats=(SEATS[0], GUEST_TICKET))
+    box = GUEST_TICKET.box if single else about.box
     assert box is not None
     of = of or event(holds=HOLDS if about.status is HELD else None)
     notice = Notice(

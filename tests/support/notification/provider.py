@@ -24,35 +24,35 @@ class Provider(MemoryMailbox):
         super().__init__()
         self.step, self.reply = step, reply
         self.notices = notices = MemoryNotices()
-        self.stage = NotificationHarness(notices=notices, mailbox=self)
+        self.harness = NotificationHarness(notices=notices, mailbox=self)
         stores = NotificationStores(MemoryNotificationSettings(), notices, notices, NoPoster(), b"t" * 32)
-        self.processes = [self.stage.new_process(stores, **changes) for _ in range(processes)]
+        self.processes = [self.harness.new_process(stores, **changes) for _ in range(processes)]
         self.accepted_ms: list[int] = []
         self.event = ""
         self._people = self._turn = 0
 
     async def send(self, mail: Mail) -> Attempt:
-        self.stage.clock.ms += 1
+        self.harness.clock.ms += 1
         if reply := self.reply(int(mail.recipient[1:].partition("@")[0])):
             return refusal(self.step, SmtpReply(int(reply[:3]), reply[4:].encode()), mail)
-        self.accepted_ms.append(self.stage.clock.ms)
+        self.accepted_ms.append(self.harness.clock.ms)
         return await super().send(mail)
 
     def accepted_within(self, seconds: int) -> int:
-        return sum(at_ms > self.stage.clock.ms - 1000 * seconds for at_ms in self.accepted_ms)
+        return sum(at_ms > self.harness.clock.ms - 1000 * seconds for at_ms in self.accepted_ms)
 
     async def register(self, count: int) -> None:
         for _ in range(count):
-            await self.stage.register(self.event, f"P{self._people}")
+            await self.harness.register(self.event, f"P{self._people}")
             self._people += 1
-        await self.stage.publish()
+        await self.harness.publish()
         await self.processes[0].plan()
         await self.wait(1, step_s=0)
 
     async def wait(self, steps: int, step_s: int) -> None:
         """Advance the clock in steps, dispatching from the next process after each step."""
         for _ in range(steps):
-            self.stage.clock.ms += 1000 * step_s
+            self.harness.clock.ms += 1000 * step_s
             self._turn += 1
             await self.processes[self._turn % len(self.processes)].dispatch()
 
@@ -68,6 +68,6 @@ async def create_mail_provider(
     step: str, reply: Callable[[int], str], processes: int = 1, **changes: Any
 ) -> Provider:
     provider = Provider(step, reply, processes, **changes)
-    await provider.stage.begin()
-    provider.event = await provider.stage.event(event_spec(pools=(PoolSpec("main", capacity=1000),)))
+    await provider.harness.begin()
+    provider.event = await provider.harness.event(event_spec(pools=(PoolSpec("main", capacity=1000),)))
     return provider

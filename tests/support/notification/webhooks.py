@@ -17,7 +17,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import Attempt, Post, Sent
-from veltrix.ports.notification.notices import Delivery, Wanted
+from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"s" * 32
@@ -45,11 +45,11 @@ class ScriptedPoster:
 class WebhookHarness:
     """A notification harness with webhook endpoints."""
 
-    stage: NotificationHarness
+    notifications: NotificationHarness
     store: MemoryNotices
     notification_settings: MemoryNotificationSettings
     poster: ScriptedPoster
-    parts: NotificationComponents
+    components: NotificationComponents
     event: str
     organizer: str
 
@@ -77,18 +77,18 @@ class WebhookHarness:
     async def register(self, count: int) -> None:
         """Register `count` people, and plan their notices."""
         for number in range(count):
-            await self.stage.register(self.event, f"P{number}-{self.stage.state.next_seq}")
-        await self.stage.publish()
-        await self.parts.plan()
+            await self.notifications.register(self.event, f"P{number}-{self.notifications.state.next_seq}")
+        await self.notifications.publish()
+        await self.components.plan()
 
     async def dispatch(self, later_s: float = 0.0) -> None:
         """Advance the clock by `later_s`, and send the due notices."""
-        self.stage.clock.ms += round(later_s * 1000)
-        await self.parts.dispatch()
+        self.notifications.clock.ms += round(later_s * 1000)
+        await self.components.dispatch()
 
     async def hooks(self, **wanted: Any) -> list[Delivery]:
         """Return the webhooks, oldest first."""
-        return (await self.store.search(Wanted(channel="webhook", **wanted), None, 1_000))[::-1]
+        return (await self.store.search(NoticeFilter(channel="webhook", **wanted), None, 1_000))[::-1]
 
     async def state(self, endpoint: str = "ep_1") -> TargetState:
         """Return the state of an endpoint's circuit breaker."""

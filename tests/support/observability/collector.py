@@ -45,7 +45,7 @@ class Collector:
         self.url = ""
         self._spans_arrived = threading.Condition()
 
-    def take(self, request: ExportTraceServiceRequest) -> None:
+    def store_spans(self, request: ExportTraceServiceRequest) -> None:
         spans = []
         for resource in request.resource_spans:
             attributes = {
@@ -102,7 +102,7 @@ def collecting() -> Iterator[Collector]:
             if status == 200:
                 request = ExportTraceServiceRequest()
                 request.ParseFromString(body)
-                collector.take(request)
+                collector.store_spans(request)
             response = ExportTraceServiceResponse().SerializeToString()
             self.send_response(status)
             self.send_header("content-type", "application/x-protobuf")

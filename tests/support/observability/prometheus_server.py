@@ -25,7 +25,7 @@ from veltrix.observability.provisioning import DASHBOARDS, RULES
 from veltrix.observability.rules.alerts import alerts, recordings
 from veltrix.observability.rules.model import Alert, Recording
 
-SHIPPED = sorted((ROOT / "deploy" / DASHBOARDS).glob("*.json"))
+DASHBOARD_FILES = sorted((ROOT / "deploy" / DASHBOARDS).glob("*.json"))
 STEP_S = 5
 
 
@@ -50,7 +50,7 @@ def queries(rate_interval_s: int) -> Iterator[PanelQuery]:
     reasons = {
         (board.uid, panel.heading): panel.empty for board in BOARDS for panel in board.panels() if panel.empty
     }
-    for path in SHIPPED:
+    for path in DASHBOARD_FILES:
         for panel in json.loads(path.read_text(encoding="utf-8"))["panels"]:
             for target in panel.get("targets", []):
                 expr = target["expr"].replace("$__rate_interval", f"{rate_interval_s}s")

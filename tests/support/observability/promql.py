@@ -9,8 +9,8 @@ from veltrix.observability.catalogue import CATALOGUE, Type
 from veltrix.observability.rules.alerts import recordings
 
 # Labels that Prometheus adds to every scraped series and alert in our configuration.
-TARGET = frozenset({"job", "instance", "service"})
-OWN = {"up": TARGET, "ALERTS": TARGET | {"alertname", "alertstate", "severity"}}
+TARGET_LABELS = frozenset({"job", "instance", "service"})
+BUILT_IN_SERIES = {"up": TARGET_LABELS, "ALERTS": TARGET_LABELS | {"alertname", "alertstate", "severity"}}
 _SELECTOR = re.compile(r"\b([a-zA-Z_:][a-zA-Z0-9_:]*)\s*\{([^}]*)\}")
 _NAME = re.compile(r"\b((?:veltrix|process)[a-z0-9_]*(?::[a-zA-Z0-9_:]+)?|up|ALERTS)\b")
 _LABEL = re.compile(r"([a-zA-Z_]\w*)\s*(?:=~|!~|!=|=)")
@@ -20,9 +20,9 @@ _STRING = re.compile(r'"(?:[^"\\]|\\.)*"')
 
 def exposed() -> dict[str, frozenset[str]]:
     """Map each known series name to its labels."""
-    known = dict(OWN)
+    known = dict(BUILT_IN_SERIES)
     for metric in CATALOGUE:
-        labels = frozenset(metric.labels) | TARGET
+        labels = frozenset(metric.labels) | TARGET_LABELS
         if metric.type is Type.HISTOGRAM:
             known |= {f"{metric.name}_sum": labels, f"{metric.name}_count": labels}
             known[f"{metric.name}_bucket"] = labels | {"le"}

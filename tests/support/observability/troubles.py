@@ -38,7 +38,7 @@ ALERTS = {
     "payments stall": 'ALERTS{alertname="VeltrixWorkStalled", alertstate="firing", kind="payment"}',
     "jobs stall": 'ALERTS{alertname="VeltrixWorkStalled", alertstate="firing", kind="job"}',
 }
-WITHIN_S = 300.0
+ALERT_TIMEOUT_S = 300.0
 
 
 class FaultyStripe(StripeDouble):
@@ -49,7 +49,7 @@ class FaultyStripe(StripeDouble):
         return (503, {}) if self.is_down else super().answer(asked)
 
     def do(self, asked):
-        if self.refuses_refunds and (asked.method, asked.steps) == ("POST", ["refunds"]):
+        if self.refuses_refunds and (asked.method, asked.path_segments) == ("POST", ["refunds"]):
             raise Refused(400, {"error": {"code": "balance_insufficient"}})
         return super().do(asked)
 
@@ -117,7 +117,7 @@ class FaultInjectingShop:
         for checkout in checkouts[BUYERS:]:
             self._pay(checkout)
         for registration in unable_to_pay:
-            assert self._begin(registration)["url"] is None
+            assert self._start_payment(registration)["url"] is None
 
         began_s["jobs stall"] = time.monotonic()
         stall_jobs()
@@ -140,12 +140,12 @@ class FaultInjectingShop:
         body = person(next(self._numbers))
         return str(self._call("POST", f"/v1/events/{self.event}/registrations", body)["registration"]["id"])
 
-    def _begin(self, registration: str) -> Any:
+    def _start_payment(self, registration: str) -> Any:
         return self._call("POST", f"/v1/registrations/{registration}/online-payments", {})
 
     def _checkout(self, registration: str) -> Any:
-        until(lambda: self._begin(registration)["url"], lambda: f"a checkout for {registration}")
-        return self._begin(registration)
+        until(lambda: self._start_payment(registration)["url"], lambda: f"a checkout for {registration}")
+        return self._start_payment(registration)
 
     def _pay(self, checkout: Any) -> None:
         assert self._stripe.pay(checkout["url"].rpartition("/")[2])
@@ -197,8 +197,8 @@ def seconds_until_alerts(prometheus: Prometheus, began_s: Mapping[str, float]) -
             if prometheus.query(ALERTS[trouble]):
                 fired_s[trouble] = round(waited_s)
             else:
-                assert waited_s < WITHIN_S, f"no alert that {trouble}; these have fired: {fired_s}"
+                assert waited_s < ALERT_TIMEOUT_S, f"no alert that {trouble}; these have fired: {fired_s}"
         return fired_s.keys() == began_s.keys()
 
-    until(have_all_fired, lambda: str(fired_s), timeout_s=2 * WITHIN_S)
+    until(have_all_fired, lambda: str(fired_s), timeout_s=2 * ALERT_TIMEOUT_S)
     return fired_s

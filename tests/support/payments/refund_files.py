@@ -6,7 +6,7 @@ import re
 
 from tests.support.payments.transfers import order_by_transfer
 
-IBAN, OTHER = "DE89370400440532013000", "FR1420041010050500013M02606"
+IBAN, OTHER_IBAN = "DE89370400440532013000", "FR1420041010050500013M02606"
 STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
 2031-01-02,25.00,Ada Löwe,{iban},{reference}
 """

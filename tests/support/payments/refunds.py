@@ -9,7 +9,7 @@ from tests.support.payments.shop import (
 )
 from tests.support.platform import new_idempotency_key
 
-STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
+HALF_REFUND_TERMS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 """Event settings that refund 50% until 24 hours before the start."""
 
 

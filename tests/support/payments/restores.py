@@ -35,8 +35,8 @@ from veltrix.ports.registration import ConsolePorts
 from veltrix.server.wiring.foundation import Externals
 from veltrix.web.meters import NoMeters
 
-EVERYTHING = ("log", "ledger", "vault", "documents", "journal_store")
-RECORDS = ("documents", "journal_store")
+ALL_STORES = ("log", "ledger", "vault", "documents", "journal_store")
+RECORD_STORES = ("documents", "journal_store")
 """The stores that lose data when a cluster's PostgreSQL is restored. The ledger is rebuilt from the log."""
 SETTLED_S = 45
 """Simulated seconds that `settle` allows for background work."""
@@ -147,23 +147,23 @@ class RestoredShop:
     async def back_up(self):
         """Take and return a backup, restarting the services afterwards."""
         await self.stop()
-        backup = self._copy(EVERYTHING)
+        backup = self._copy(ALL_STORES)
         await self.start_again()
         return backup
 
     async def start_again(self):
         """Start new services on what the stopped ones have stored."""
-        self._replace_platform(self._copy(EVERYTHING))
+        self._replace_platform(self._copy(ALL_STORES))
         await self.start()
 
-    async def restore(self, backup=None, parts=EVERYTHING, *, pauses=False) -> RestoreReport:
+    async def restore(self, backup=None, parts=ALL_STORES, *, pauses=False) -> RestoreReport:
         """Restore the stores in `parts` from a backup, and run the steps of `veltrix restore`.
 
         `pauses` adds the step that pauses sales. The services stay stopped.
         """
         await self.stop()
         self._replace_platform(
-            self._copy(EVERYTHING) | {name: (backup or {})[name] for name in parts if backup}
+            self._copy(ALL_STORES) | {name: (backup or {})[name] for name in parts if backup}
         )
         platform, report, self.double.notices = self.platform, RestoreReport(), []
         coordinator, earlier_requests = MemoryCoordinator(platform._cluster), len(self.double.asked)

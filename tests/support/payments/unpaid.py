@@ -17,17 +17,17 @@ SALE = {
     "payment": {"at_door": True, "transfer": ACCOUNT},
     "unpaid_limit": {},
 }
-HOME = "192.0.2.1"
+DEFAULT_CLIENT_IP = "192.0.2.1"
 NO_MAIL = replace(FAST_SETTINGS, mail_leaves=False)
 
 
-async def post(platform, path, body, address=HOME, **headers):
+async def post(platform, path, body, address=DEFAULT_CLIENT_IP, **headers):
     transport = httpx.ASGITransport(platform.service.app, client=(address, 1))
     async with httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers) as client:
         return await client.post(path, json=body, headers={"idempotency-key": new_idempotency_key()})
 
 
-async def order(platform, event, name, address=HOME, seats=4, **fields):
+async def order(platform, event, name, address=DEFAULT_CLIENT_IP, seats=4, **fields):
     return await post(platform, f"/v1/events/{event}/registrations", person(name, seats, **fields), address)
 
 

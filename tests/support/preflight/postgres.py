@@ -9,7 +9,7 @@ from dataclasses import replace
 from veltrix.adapters.postgres.inspection import Role, Server
 from veltrix.ops.preflight.postgres import judge_postgres
 
-FLAWLESS = Server(
+VALID_PRIMARY = Server(
     "pg-1:5432",
     version=15,
     primary=True,
@@ -30,10 +30,10 @@ FLAWLESS = Server(
     role=Role("veltrix_audit", superuser=False, powers=(), owns=False),
     standbys=("pg-2", "pg-3"),
 )
-STANDBY = replace(FLAWLESS, address="pg-2:5432", primary=False, standbys=())
+STANDBY = replace(VALID_PRIMARY, address="pg-2:5432", primary=False, standbys=())
 
 
-def postgres_findings(primary=FLAWLESS, **settings):
+def postgres_findings(primary=VALID_PRIMARY, **settings):
     """Run the preflight checks on a standby and a primary with overridden settings."""
     changed = replace(primary, settings=primary.settings | settings)
     return list(judge_postgres([changed, STANDBY], "ledger"))

@@ -8,7 +8,7 @@ from pathlib import Path
 from veltrix.config import Loaded, load
 from veltrix.ops.preflight import Finding
 
-FLAWLESS = {
+VALID_ENVIRONMENT = {
     "HOME": "/home/someone",
     "VELTRIX_HTTP_PUBLIC_URL": "https://tickets.example.org",
     "VELTRIX_HTTP_TRUSTED_PROXIES": "127.0.0.1/32,10.0.0.0/24",
@@ -33,7 +33,7 @@ FLAWLESS = {
 def load_valid_config(file: Path | None = None, **variables: str | None) -> Loaded:
     """Load the valid configuration with overrides, named without `VELTRIX_`. None removes a variable."""
     changed = {f"VELTRIX_{name.upper()}": value for name, value in variables.items()}
-    environ = {name: value for name, value in (FLAWLESS | changed).items() if value is not None}
+    environ = {name: value for name, value in (VALID_ENVIRONMENT | changed).items() if value is not None}
     return load(file, environ=environ)
 
 

@@ -61,40 +61,40 @@ class RecordingMetrics(NullMetrics):
         """Return the arguments of each recorded call with this name."""
         return [call[1:] for call in self.seen if call[0] == name]
 
-    def tell(self, *call: Any) -> None:
+    def record_call(self, *call: Any) -> None:
         """Record a call, and wake the waiting tasks."""
         self.seen.append(call)
         self.updated.set()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
-        self.tell("batch", size)
+        self.record_call("batch", size)
 
     def decided(self, kind: str, outcome: str, refusal: str, event: str = "") -> None:
         del event
-        self.tell("decided", kind, outcome, refusal)
+        self.record_call("decided", kind, outcome, refusal)
 
     def owned(self, partition: int, owned: bool) -> None:
-        self.tell("owned", partition, owned)
+        self.record_call("owned", partition, owned)
 
     def fenced(self, partition: int) -> None:
-        self.tell("fenced", partition)
+        self.record_call("fenced", partition)
 
     def partitions_failed(self, count: int) -> None:
-        self.tell("partitions_failed", count)
+        self.record_call("partitions_failed", count)
 
     def ticked(self, appended: int, seconds: float) -> None:
-        self.tell("tick_seconds", seconds)
-        self.tell("ticked", appended)
+        self.record_call("tick_seconds", seconds)
+        self.record_call("ticked", appended)
 
     def tick_failed(self, why: str) -> None:
-        self.tell("tick_failed", why)
+        self.record_call("tick_failed", why)
 
     def published(self, facts: int, seconds: float) -> None:
         del seconds
-        self.tell("published", facts)
+        self.record_call("published", facts)
 
     def erased(self) -> None:
-        self.tell("erased")
+        self.record_call("erased")
 
 
 class FlakyLedger(MemoryLedger):
@@ -143,7 +143,7 @@ class FlakyFeed(MemoryFeed):
     def __init__(self) -> None:
         super().__init__()
         self.script: deque[tuple[str, Exception] | None] = deque()
-        self.out: list[int] = []
+        self.published_seqs: list[int] = []
         self.offsets: list[int] = []
         self.tries = 0
 
@@ -154,7 +154,7 @@ class FlakyFeed(MemoryFeed):
         when, error = (self.script.popleft() if self.script else None) or ("never", PortError())
         if when == "before":
             raise error
-        self.out += [fact.seq for fact in facts]
+        self.published_seqs += [fact.seq for fact in facts]
         self.offsets.append(next_offset)
         await super().publish(partition, facts, next_offset)
         if when == "after":

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, text
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, make_ticket_type, text
 from tests.support.draws import draw_spec
 from veltrix.domain import commands, limits
 from veltrix.domain.events.event import (
@@ -80,7 +80,7 @@ def invalid_changes(partition: Partition) -> None:
 
 
 def _second_category(**fields: Any) -> Changes:
-    return {"categories": (category("std"), category("other", **fields))}
+    return {"categories": (make_ticket_type("std"), make_ticket_type("other", **fields))}
 
 
 def _too_many(limit: int) -> list[str]:
@@ -113,7 +113,7 @@ def _texts_and_times() -> Iterator[Changes]:
 
 
 def _tickets() -> Iterator[Changes]:
-    yield {"categories": (category("std", addon_to=()),)}
+    yield {"categories": (make_ticket_type("std", addon_to=()),)}
     yield _second_category(addon_to=(), card=PASS)
     yield _second_category(addon_to=(), needs_approval=True)
     yield _second_category(addon_to=(), minimum_minor=0)
@@ -170,5 +170,6 @@ def _draws() -> Iterator[EventSpec]:
     yield draw_spec(invited_only=True)
     yield draw_spec(series=SERIES)
     yield draw_spec(
-        pools=POOLS, categories=(category("early", "main", "side"), category("std", after="early"))
+        pools=POOLS,
+        categories=(make_ticket_type("early", "main", "side"), make_ticket_type("std", after="early")),
     )

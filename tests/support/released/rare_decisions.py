@@ -13,7 +13,7 @@ from typing import Any
 from msgspec import UNSET
 
 from tests.support.domain.online_payments import FIRST_PAYMENT
-from tests.support.domain.partition import Partition, category, dummy_payload, event_spec, text
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type, text
 from tests.support.draws import draw_spec
 from tests.support.released.invalid_events import PASS, invalid_changes, invalid_creations
 from veltrix.domain import commands, limits
@@ -46,12 +46,12 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 
-BOX = dummy_payload("cmd_box")
+ENCRYPTED_PAYLOAD = dummy_payload("cmd_box")
 TRANSFER = BankTransfer("Acme", "DE89370400440532013000", days=14)
-STD, VIP = category("std", price_minor=4000), category("vip", price_minor=7000)
-MEAL = category("meal", price_minor=1000, addon_to=("std",))
+STD, VIP = make_ticket_type("std", price_minor=4000), make_ticket_type("vip", price_minor=7000)
+MEAL = make_ticket_type("meal", price_minor=1000, addon_to=("std",))
 DAYS = tuple(Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2, 3))
-HOLDER: dict[str, Any] = {"actor": Actor.REGISTRANT, "holder": 1}
+AS_HOLDER: dict[str, Any] = {"actor": Actor.REGISTRANT, "holder": 1}
 """Options that send a command as the order's first holder instead of the organizer."""
 AT_DOOR, BY_HAND, PROVIDER = PaymentMethod.AT_DOOR, MoneySource.BY_HAND, MoneySource.PROVIDER
 FIRST_RULES = 11
@@ -62,7 +62,7 @@ class Sale:
     """An open event with prices and every payment method."""
 
     def __init__(self, partition: Partition, capacity: int = 100, **changes: Any) -> None:
-        usual = {"slug": f"event-{partition.asked}", "categories": (STD, VIP, MEAL, category("free"))}
+        usual = {"slug": f"event-{partition.asked}", "categories": (STD, VIP, MEAL, make_ticket_type("free"))}
         usual["payment"] = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         self.partition = partition
         self.event = partition.create(event_spec(capacity, **usual | changes))
@@ -70,13 +70,15 @@ class Sale:
     def __getitem__(self, order: str) -> Registration:
         return self.partition.registration(order)
 
-    def ask(self, body: commands.Command, **sender: Any) -> Judgement:
+    def submit(self, body: commands.Command, **sender: Any) -> Judgement:
         return self.partition.submit(body, self.event, **sender)
 
     def order(self, *categories: str, actor: Actor = Actor.REGISTRANT, **fields: Any) -> str:
         fields.setdefault("payment", PaymentMethod.TRANSFER)
-        body = commands.Register(f"person-{self.partition.asked}", BOX, categories or ("std",), 1, **fields)
-        return self.ask(body, actor=actor).decision.subject
+        body = commands.Register(
+            f"person-{self.partition.asked}", ENCRYPTED_PAYLOAD, categories or ("std",), 1, **fields
+        )
+        return self.submit(body, actor=actor).decision.subject
 
     def paid_order(self, *categories: str, **fields: Any) -> str:
         order = self.order(*categories, **fields)
@@ -84,32 +86,34 @@ class Sale:
         return order
 
     def pay(self, order: str, amount_minor: int, *details: Any, **fields: Any) -> None:
-        self.ask(commands.RecordPayment(order, self[order].person, amount_minor, *details, **fields))
+        self.submit(commands.RecordPayment(order, self[order].person, amount_minor, *details, **fields))
 
     def refund(self, order: str, amount_minor: int, **fields: Any) -> None:
-        self.ask(commands.RecordRefund(order, self[order].person, amount_minor, BY_HAND, **fields))
+        self.submit(commands.RecordRefund(order, self[order].person, amount_minor, BY_HAND, **fields))
 
     def send_refund(self, order: str, amount_minor: int, status: RefundStatus) -> None:
         person, payment = self[order].person, self[order].account.payments[0]
         money = amount_minor, payment.source, payment.reference
-        self.ask(commands.BeginRefund(order, person, "refund-1", *money, (payment.id,), owed_only=False))
-        self.ask(commands.EndRefund(order, person, "refund-1", status, *money))
+        self.submit(commands.BeginRefund(order, person, "refund-1", *money, (payment.id,), owed_only=False))
+        self.submit(commands.EndRefund(order, person, "refund-1", status, *money))
 
     def transfer(self, order: str, seat: int | None = None) -> str:
         """Return the new holder's registration."""
-        judgement = self.ask(commands.Transfer(order, f"person-{self.partition.asked}", BOX, seat))
+        judgement = self.submit(
+            commands.Transfer(order, f"person-{self.partition.asked}", ENCRYPTED_PAYLOAD, seat)
+        )
         return order if seat is None else judgement.facts[1].registration.id
 
-    def seat(self, order: str, index: int = 0) -> int:
+    def ticket_number(self, order: str, index: int = 0) -> int:
         return self[order].seats[index].number
 
     def expire(self, order: str) -> None:
         self.partition.now_ms = max(self.partition.now_ms, self[order].hold_deadline_ms)
-        self.ask(commands.ExpireHold(order, self[order].hold_number), actor=Actor.SYSTEM)
+        self.submit(commands.ExpireHold(order, self[order].hold_number), actor=Actor.SYSTEM)
 
     def change(self, **changes: Any) -> None:
         event = self.partition.event(self.event)
-        self.ask(commands.ChangeEvent(replace(event.spec, **changes), event.version))
+        self.submit(commands.ChangeEvent(replace(event.spec, **changes), event.version))
 
 
 def suspicious_orders(partition: Partition) -> None:
@@ -117,22 +121,24 @@ def suspicious_orders(partition: Partition) -> None:
     sale = Sale(partition, unpaid_limit=UnpaidLimit(100))
     for method in PaymentMethod:
         order = sale.order(payment=method, origin=Origin("network", f"mailbox-{method}"))
-        sale.ask(commands.Cancel(order, unless_confirmed=True))
-        sale.ask(commands.ConfirmHold(order, mailbox=f"mailbox-{method}"), **HOLDER)
-        sale.ask(commands.Cancel(order, unless_confirmed=True))
+        sale.submit(commands.Cancel(order, unless_confirmed=True))
+        sale.submit(commands.ConfirmHold(order, mailbox=f"mailbox-{method}"), **AS_HOLDER)
+        sale.submit(commands.Cancel(order, unless_confirmed=True))
     order = sale.order("std", "std", origin=Origin("network", "mailbox"))
     sale.pay(order, 100)
-    sale.ask(commands.Cancel(order, unless_confirmed=True))
-    for seat in (sale.seat(order), None):
-        sale.ask(commands.Cancel(order, seat, suspicious=True))
+    sale.submit(commands.Cancel(order, unless_confirmed=True))
+    for seat in (sale.ticket_number(order), None):
+        sale.submit(commands.Cancel(order, seat, suspicious=True))
 
 
 def rare_orders(partition: Partition) -> None:
     """Order with invalid add-ons, by import and without a payment method, and confirm holds as the buyer."""
-    extras = [category(f"extra-{number}", addon_to=()) for number in range(limits.ADDONS_PER_TICKET_MAX + 1)]
+    extras = [
+        make_ticket_type(f"extra-{number}", addon_to=()) for number in range(limits.ADDONS_PER_TICKET_MAX + 1)
+    ]
     sale = Sale(
         partition,
-        categories=(replace(STD, minimum_minor=1000), category("free"), *extras),
+        categories=(replace(STD, minimum_minor=1000), make_ticket_type("free"), *extras),
         access_codes=(AccessCode("code", locks=False),),
         codes_by_category=True,
         returning_until=48,
@@ -143,18 +149,18 @@ def rare_orders(partition: Partition) -> None:
     imported = {"actor": Actor.ORGANIZER, "source": Source.IMPORT, "paid": True}
     sale.order("free", **imported)
     sale.order(prices=(500,), **imported)
-    sale.ask(commands.ConfirmHold(sale.order(booking="booking-1", payment=AT_DOOR)), **HOLDER)
-    Sale(partition, categories=(category("std"),), payment=PaymentTerms()).order(payment=UNSET)
+    sale.submit(commands.ConfirmHold(sale.order(booking="booking-1", payment=AT_DOOR)), **AS_HOLDER)
+    Sale(partition, categories=(make_ticket_type("std"),), payment=PaymentTerms()).order(payment=UNSET)
     sale = Sale(partition, payment=None, holds=Holds(600))
     order = sale.order(payment=UNSET)
-    sale.ask(commands.ConfirmHold(order), seat=sale.seat(order), **HOLDER)
+    sale.submit(commands.ConfirmHold(order), seat=sale.ticket_number(order), **AS_HOLDER)
 
 
 def price_steps(partition: Partition) -> None:
     """Order beyond an early-bird quota, and approve applications after their ticket type's sale has
     closed.
     """
-    early = category("early", "main", "early", price_minor=3000)
+    early = make_ticket_type("early", "main", "early", price_minor=3000)
     sale = Sale(
         partition,
         pools=(PoolSpec("main", capacity=2), PoolSpec("early", capacity=1)),
@@ -170,7 +176,7 @@ def price_steps(partition: Partition) -> None:
     partition.advance_time(2)
     sale.change(payment=PaymentTerms(at_door=True))
     for order in applications:
-        sale.ask(commands.Approve(order))
+        sale.submit(commands.Approve(order))
 
 
 def ticket_changes(partition: Partition) -> None:
@@ -180,53 +186,55 @@ def ticket_changes(partition: Partition) -> None:
         sale.order(addons=(ChosenAddOn(seat=0, category="meal"),)),
         sale.order(visit=PassVisit("visit-1", "pass-1")),
     ):
-        sale.ask(commands.Move(order, sale.seat(order), "free"), **HOLDER)
+        sale.submit(commands.Move(order, sale.ticket_number(order), "free"), **AS_HOLDER)
     order = sale.paid_order("vip")
-    sale.ask(commands.Move(order, sale.seat(order), "std"), **HOLDER)
-    sale.ask(commands.Move(order, sale.seat(order), "vip"))
+    sale.submit(commands.Move(order, sale.ticket_number(order), "std"), **AS_HOLDER)
+    sale.submit(commands.Move(order, sale.ticket_number(order), "vip"))
     for order in (sale.paid_order("std", "free"), sale.order()):
-        sale.ask(commands.Cancel(order, fee_minor=500), **HOLDER)
+        sale.submit(commands.Cancel(order, fee_minor=500), **AS_HOLDER)
     sale = Sale(
         partition,
         access_codes=(AccessCode("all"), AccessCode("code", categories=("std",))),
         codes_by_category=True,
     )
     order = sale.order(access_code="code")
-    sale.ask(commands.Move(order, sale.seat(order), "vip"), **HOLDER)
+    sale.submit(commands.Move(order, sale.ticket_number(order), "vip"), **AS_HOLDER)
     sale = Sale(partition, 1, waitlist=Waitlist(5))
     _, waiting = sale.order(), sale.order()
     sale.pay(waiting, 100, accept_less=True)
-    sale.ask(commands.Transfer(waiting, "friend", BOX, sale.seat(waiting)))
-    sale.ask(commands.Cancel(waiting), **HOLDER)
+    sale.submit(commands.Transfer(waiting, "friend", ENCRYPTED_PAYLOAD, sale.ticket_number(waiting)))
+    sale.submit(commands.Cancel(waiting), **AS_HOLDER)
 
 
 def former_holders(partition: Partition) -> None:
     """Transfer an order repeatedly, then pay, invoice, correct and erase for its former holders."""
     sale = Sale(partition, one_per_email=True)
-    order, other = sale.order(), sale.paid_order(guests=(Guest("guest", BOX),))
-    sale.ask(commands.Transfer(other, sale[order].person, BOX, corrects=True))
-    sale.ask(commands.CheckIn(sale.seat(other), holder=1, scan_id="scan-1"))
-    sale.ask(commands.Transfer(other, "corrected", BOX, corrects=True))
+    order, other = sale.order(), sale.paid_order(guests=(Guest("guest", ENCRYPTED_PAYLOAD),))
+    sale.submit(commands.Transfer(other, sale[order].person, ENCRYPTED_PAYLOAD, corrects=True))
+    sale.submit(commands.CheckIn(sale.ticket_number(other), holder=1, scan_id="scan-1"))
+    sale.submit(commands.Transfer(other, "corrected", ENCRYPTED_PAYLOAD, corrects=True))
     sale.transfer(order)
     reference = payment_reference(sale[order])
     sale.pay(order, 1000)
-    sale.ask(commands.IssueInvoice(order, "INV", "en", BOX))
+    sale.submit(commands.IssueInvoice(order, "INV", "en", ENCRYPTED_PAYLOAD))
     sale.transfer(order)
     mistyped = reference[:-1] + ("A" if reference[-1] != "A" else "B")
     sale.pay(order, 3000, f"{mistyped} {reference} {reference[:6]}UUUU {reference[:6]}", MoneySource.TRANSFER)
     former = sale[order].former_holders[1]
     sale.pay(order, 100, payment_reference(sale[order], sale[order].former_holders[0].order))
-    sale.ask(
-        commands.IssueInvoice(order, "INV", "en", BOX, order=former.order),
+    sale.submit(
+        commands.IssueInvoice(order, "INV", "en", ENCRYPTED_PAYLOAD, order=former.order),
         actor=Actor.REGISTRANT,
         holder=former.holder,
     )
-    sale.ask(
-        commands.Transfer(order, "corrected", BOX, corrects=True, order=former.order),
+    sale.submit(
+        commands.Transfer(order, "corrected", ENCRYPTED_PAYLOAD, corrects=True, order=former.order),
         actor=Actor.REGISTRANT,
         holder=sale[order].holder,
     )
-    sale.ask(commands.RemoveAttendee(order, former.person, dummy_payload("cmd_erased"), order=former.order))
+    sale.submit(
+        commands.RemoveAttendee(order, former.person, dummy_payload("cmd_erased"), order=former.order)
+    )
 
 
 def rare_payments(partition: Partition) -> None:
@@ -234,29 +242,29 @@ def rare_payments(partition: Partition) -> None:
     sale = Sale(partition)
     order = sale.paid_order("std", "vip")
     sale.pay(order, limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX)
-    sale.refund(order, 500, seat=sale.seat(order), accept_less=True, after_restore=True)
-    sale.ask(
+    sale.refund(order, 500, seat=sale.ticket_number(order), accept_less=True, after_restore=True)
+    sale.submit(
         commands.ReversePayment(order, sale[order].person, amount_minor=300, source=BY_HAND, accept_less=True)
     )
-    sale.ask(commands.Cancel(order))
+    sale.submit(commands.Cancel(order))
     sale.send_refund(order, 1000, RefundStatus.CANCELLED)
     with_meal = sale.paid_order()
-    sale.ask(commands.ChooseAddOn(with_meal, sale.seat(with_meal), "meal"), **HOLDER)
-    sale.ask(commands.QuestionPayment(with_meal, "question-1"))
+    sale.submit(commands.ChooseAddOn(with_meal, sale.ticket_number(with_meal), "meal"), **AS_HOLDER)
+    sale.submit(commands.QuestionPayment(with_meal, "question-1"))
     sale.expire(with_meal)
     sale.pay(with_meal, 1)
-    sale.ask(commands.QuestionPayment(with_meal, "question-1", answered=True))
+    sale.submit(commands.QuestionPayment(with_meal, "question-1", answered=True))
     sale = Sale(
         partition, categories=(replace(STD, currency="KWD"),), refund_steps=(RefundStep(hours=24, percent=1),)
     )
     order = sale.order()
     for amount_minor in (9, 3991):
         sale.pay(order, amount_minor)
-    sale.ask(commands.Cancel(order), **HOLDER)
+    sale.submit(commands.Cancel(order), **AS_HOLDER)
     sale = Sale(partition, categories=(replace(STD, card=PASS),))
     order = sale.order(payment=PaymentMethod.ONLINE)
     sale.pay(order, 4000, FIRST_PAYMENT, PROVIDER, practice=True)
-    sale.ask(commands.UsePass(order, "visit-1", sale.event, partition.now_ms))
+    sale.submit(commands.UsePass(order, "visit-1", sale.event, partition.now_ms))
 
 
 def rare_invoices(partition: Partition) -> None:
@@ -265,10 +273,10 @@ def rare_invoices(partition: Partition) -> None:
         categories=(replace(STD, tax_parts=(TaxPart(text("Dinner"), price_minor=4000, rate_bp=700),)),),
     )
     covered = sale.order(actor=Actor.ORGANIZER, arrangement=Arrangement.PAID_ELSEWHERE)
-    sale.ask(commands.IssueInvoice(covered, "INV", "en", BOX))
-    order = sale.order("std", "std", invoice=InvoiceWish("INV", "en", BOX))
+    sale.submit(commands.IssueInvoice(covered, "INV", "en", ENCRYPTED_PAYLOAD))
+    order = sale.order("std", "std", invoice=InvoiceWish("INV", "en", ENCRYPTED_PAYLOAD))
     sale.pay(order, 4000)
-    sale.ask(commands.Cancel(order, sale.seat(order, 1)))
+    sale.submit(commands.Cancel(order, sale.ticket_number(order, 1)))
 
 
 def rebookings(partition: Partition) -> None:
@@ -276,18 +284,20 @@ def rebookings(partition: Partition) -> None:
     source, target = Sale(partition, 3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
     admitted, paid, unpaid, waiting = source.paid_order(), source.paid_order(), source.order(), source.order()
     source.pay(waiting, 100)
-    source.ask(commands.CheckIn(source.seat(admitted), holder=1, scan_id="scan-1"))
-    source.ask(commands.CancelEvent())
+    source.submit(commands.CheckIn(source.ticket_number(admitted), holder=1, scan_id="scan-1"))
+    source.submit(commands.CancelEvent())
     for order in (admitted, paid, unpaid, waiting):
         new = target.order("vip", payment=AT_DOOR)
-        source.ask(
-            commands.LeaveOccurrence(order, source[order].person, new, (source.seat(order),)),
+        source.submit(
+            commands.LeaveOccurrence(order, source[order].person, new, (source.ticket_number(order),)),
             actor=Actor.SYSTEM,
         )
-        for seats in () if order == admitted else ((), (target.seat(new),)):
+        for seats in () if order == admitted else ((), (target.ticket_number(new),)):
             handover = source[order].account.rebooked
-            target.ask(commands.JoinOccurrence(new, target[new].person, seats, handover, confirm=True))
-        target.ask(commands.IssueInvoice(new, "INV", "en", BOX, order=source[order].account.order))
+            target.submit(commands.JoinOccurrence(new, target[new].person, seats, handover, confirm=True))
+        target.submit(
+            commands.IssueInvoice(new, "INV", "en", ENCRYPTED_PAYLOAD, order=source[order].account.order)
+        )
 
 
 def changed_days(partition: Partition) -> None:
@@ -296,23 +306,23 @@ def changed_days(partition: Partition) -> None:
     late, transferred = sale.order(), sale.order("std", payment=AT_DOOR)
     sale.pay(transferred, 4000, FIRST_PAYMENT, PROVIDER)
     sale.expire(late)
-    sale.ask(commands.CancelDay("day-2", refund=True))
+    sale.submit(commands.CancelDay("day-2", refund=True))
     sale.pay(late, 4000)
-    sale.ask(commands.RefundDay(transferred, "day-2"), actor=Actor.SYSTEM)
+    sale.submit(commands.RefundDay(transferred, "day-2"), actor=Actor.SYSTEM)
     sale.transfer(transferred)
     sale.send_refund(transferred, 1000, RefundStatus.SENT)
-    sale.ask(commands.MoveDay("day-2", "2027-05-04T10:00", "2027-05-04T18:00"))
-    sale.ask(commands.MoveDay("day-1", "2027-01-01T10:00", "2027-01-01T18:00"))
-    sale.ask(commands.MoveDay("day-1", DAYS[-1].starts_local, DAYS[-1].ends_local))
+    sale.submit(commands.MoveDay("day-2", "2027-05-04T10:00", "2027-05-04T18:00"))
+    sale.submit(commands.MoveDay("day-1", "2027-01-01T10:00", "2027-01-01T18:00"))
+    sale.submit(commands.MoveDay("day-1", DAYS[-1].starts_local, DAYS[-1].ends_local))
     partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
-    sale.ask(commands.MoveDay("day-1", "2027-05-01T09:00", DAYS[0].ends_local))
+    sale.submit(commands.MoveDay("day-1", "2027-05-01T09:00", DAYS[0].ends_local))
 
 
 def rare_draws(partition: Partition) -> None:
     partition.submit(commands.CloseDraw(), partition.create(draw_spec(), opened=False), actor=Actor.SYSTEM)
     sale = Sale(partition, draw=draw_spec().draw)
     entry = sale.order()
-    sale.ask(commands.VerifyEntry(entry, "somebody else", "mailbox"), **HOLDER)
+    sale.submit(commands.VerifyEntry(entry, "somebody else", "mailbox"), **AS_HOLDER)
 
 
 def full_accounts(partition: Partition) -> None:
@@ -325,7 +335,7 @@ def full_accounts(partition: Partition) -> None:
     for _ in range(limits.REFUNDS_MAX + 1):
         sale.refund(order, 1)
     order = sale.order("std", "std")
-    received = sale.transfer(order, sale.seat(order))
+    received = sale.transfer(order, sale.ticket_number(order))
     for _ in range(limits.PAYMENTS_MAX):
         sale.pay(received, 1)
     sale.pay(order, 8000)
@@ -337,16 +347,16 @@ def accounts_of_rules_10(partition: Partition, version: int) -> None:
     expired, paying = sale.order(), sale.order(payment=AT_DOOR)
     sale.pay(expired, 100)
     sale.expire(expired)
-    sale.ask(commands.OpenPayment(paying, FIRST_PAYMENT), **HOLDER)
+    sale.submit(commands.OpenPayment(paying, FIRST_PAYMENT), **AS_HOLDER)
     sale.transfer(paying)
     booked, invoiced = (
         sale.order("std", "std", booking=f"booking-{number}", course=True) for number in (1, 2)
     )
     sale.pay(booked, 8000, FIRST_PAYMENT, PROVIDER)
     sale.pay(invoiced, 8000)
-    received = sale.transfer(booked, sale.seat(booked))
+    received = sale.transfer(booked, sale.ticket_number(booked))
     other_date = InvoiceLine("Std", "std", (2**32,), price_minor=4000, day="2027-05-08")
-    sale.ask(commands.IssueInvoice(invoiced, "INV", "en", BOX, others=(other_date,)))
+    sale.submit(commands.IssueInvoice(invoiced, "INV", "en", ENCRYPTED_PAYLOAD, others=(other_date,)))
     partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
     sale.transfer(paying)
     for order in (expired, paying, received, invoiced):

@@ -12,7 +12,7 @@ from dataclasses import replace
 from tests.support.domain.online_payments import FIRST_PAYMENT
 from tests.support.domain.partition import Partition, event_spec, text
 from tests.support.released.invalid_events import PASS, TITLE, refuse_creations
-from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, PROVIDER, STD, Sale
+from tests.support.released.rare_decisions import AS_HOLDER, AT_DOOR, DAYS, PROVIDER, STD, Sale
 from veltrix.domain import commands, limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
@@ -53,18 +53,18 @@ def reversed_chargebacks(partition: Partition) -> None:
     cancelled, downgraded, _ = orders = [sale.order("vip") for _ in range(3)]
     for order in orders:
         sale.pay(order, 7000, FIRST_PAYMENT, PROVIDER)
-    sale.ask(commands.Cancel(cancelled), **HOLDER)
-    sale.ask(commands.Move(downgraded, sale.seat(downgraded), "std"), **HOLDER)
+    sale.submit(commands.Cancel(cancelled), **AS_HOLDER)
+    sale.submit(commands.Move(downgraded, sale.ticket_number(downgraded), "std"), **AS_HOLDER)
 
     def charge_back(amount_minor: int) -> None:
         for order in orders:
             payment = sale[order].account.payments[0].id
-            sale.ask(commands.RecordDispute(order, payment, amount_minor, amount_minor, amount_minor > 0))
+            sale.submit(commands.RecordDispute(order, payment, amount_minor, amount_minor, amount_minor > 0))
 
     for amount_minor in (-1, 7000, 7000):
         charge_back(amount_minor)
     partition.now_ms = DAYS[1].starts_ms("Europe/Berlin")
-    sale.ask(commands.CancelEvent())
+    sale.submit(commands.CancelEvent())
     charge_back(0)
 
 
@@ -73,9 +73,11 @@ def lost_discounts(partition: Partition) -> None:
     sale = Sale(partition, quantity_discounts=(QuantityDiscount(min_tickets=2, percent=100),))
     orders = sale.paid_order("vip", "std"), sale.transfer(sale.paid_order("vip", "std"))
     for order in orders:
-        sale.ask(commands.Cancel(order, sale.seat(order)), **HOLDER | {"holder": sale[order].holder})
-    sale.ask(commands.CancelEvent())
-    sale.ask(commands.ReturnMoney(orders[0], percent=50))
+        sale.submit(
+            commands.Cancel(order, sale.ticket_number(order)), **AS_HOLDER | {"holder": sale[order].holder}
+        )
+    sale.submit(commands.CancelEvent())
+    sale.submit(commands.ReturnMoney(orders[0], percent=50))
 
 
 def late_orders(partition: Partition) -> None:
@@ -92,8 +94,8 @@ def late_orders(partition: Partition) -> None:
 def late_approval_with_code(partition: Partition) -> None:
     sale = Sale(partition, needs_approval=True, access_codes=(AccessCode("code", uses=1),))
     order = sale.order(access_code="code")
-    sale.ask(commands.Decline(order, sale[order].person))
-    sale.ask(commands.Approve(order, sale[order].person))
+    sale.submit(commands.Decline(order, sale[order].person))
+    sale.submit(commands.Approve(order, sale[order].person))
 
 
 def transfers_after_restores(partition: Partition) -> None:
@@ -101,7 +103,7 @@ def transfers_after_restores(partition: Partition) -> None:
     order = sale.order()
     for _ in range(2):
         partition.advance_time(3600)
-        sale.ask(commands.MarkRestored(partition.now_ms, skip_seats=100), actor=Actor.SYSTEM)
+        sale.submit(commands.MarkRestored(partition.now_ms, skip_seats=100), actor=Actor.SYSTEM)
         reference = payment_reference(sale[order])
         sale.transfer(order)
         sale.pay(order, 100, reference, MoneySource.TRANSFER)

@@ -13,10 +13,10 @@ from typing import Any
 
 from msgspec import UNSET
 
-from tests.support.domain.partition import Partition, category, event_spec, text
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type, text
 from tests.support.draws import draw_spec
 from tests.support.released.invalid_events import refuse_creations
-from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, MEAL, STD, VIP, Sale
+from tests.support.released.rare_decisions import AS_HOLDER, AT_DOOR, DAYS, MEAL, STD, VIP, Sale
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, ChosenAddOn
 from veltrix.domain.events.event import PoolSpec
@@ -54,7 +54,7 @@ def _plan(hall: str) -> dict[str, Any]:
 
 def _theatre(partition: Partition) -> Sale:
     plan = _plan(HALL)
-    ticket_types = tuple(category(pool.key, pool.key) for pool in plan["pools"])
+    ticket_types = tuple(make_ticket_type(pool.key, pool.key) for pool in plan["pools"])
     return Sale(partition, categories=ticket_types, choose_spots=True, **plan)
 
 
@@ -87,11 +87,11 @@ def changed_spots(partition: Partition) -> None:
     order = sale.order("main", "wheelchair", "standing", spots=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
     for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
         sale.change(**_plan(HALL.replace(old, new)))
-    sale.ask(commands.CheckIn(sale.seat(order), holder=1, scan_id="scan-1"))
+    sale.submit(commands.CheckIn(sale.ticket_number(order), holder=1, scan_id="scan-1"))
     for seat in ("Stalls/A/1", "Stalls/A/3"):
-        sale.ask(commands.ChangeSeats(order, (sale.seat(order),), (seat,)), **HOLDER)
+        sale.submit(commands.ChangeSeats(order, (sale.ticket_number(order),), (seat,)), **AS_HOLDER)
     for key in ("box", "standing"):
-        sale.ask(commands.Move(order, sale.seat(order, 1), key))
+        sale.submit(commands.Move(order, sale.ticket_number(order, 1), key))
 
 
 def invalid_slots(partition: Partition) -> None:
@@ -117,15 +117,22 @@ def changed_slots(partition: Partition) -> None:
     sale.order("vip")
     order = sale.paid_order("std", "std", slots=("entry/1",) * 2)
     for slot in ("entry/9", "entry/3"):
-        sale.ask(commands.AddTicket(order, "std", slot=slot))
-        sale.ask(commands.ChooseAddOn(order, sale.seat(order), "meal", slot))
-    sale.ask(commands.AddTicket(order, "std"))
-    for others in ((99,), (sale.seat(order, 1), sale.seat(order, 2)), (sale.seat(order, 1),)):
-        sale.ask(commands.Move(order, sale.seat(order), "std", slot="entry/2", together=others), **HOLDER)
+        sale.submit(commands.AddTicket(order, "std", slot=slot))
+        sale.submit(commands.ChooseAddOn(order, sale.ticket_number(order), "meal", slot))
+    sale.submit(commands.AddTicket(order, "std"))
+    for others in (
+        (99,),
+        (sale.ticket_number(order, 1), sale.ticket_number(order, 2)),
+        (sale.ticket_number(order, 1),),
+    ):
+        sale.submit(
+            commands.Move(order, sale.ticket_number(order), "std", slot="entry/2", together=others),
+            **AS_HOLDER,
+        )
     for entry in (_item(count=2), _item(closed=(2,)), _item(place=text("Gate"))):
         sale.change(programme=(entry, *rows[1:]))
     partition.now_ms = partition.event(sale.event).spec.starts_ms() + 15 * 60_000
-    sale.ask(commands.Move(order, sale.seat(order), "std", slot="entry/3"), **HOLDER)
+    sale.submit(commands.Move(order, sale.ticket_number(order), "std", slot="entry/3"), **AS_HOLDER)
     sale.order(actor=Actor.ORGANIZER)
 
 
@@ -147,10 +154,10 @@ def day_tickets(partition: Partition) -> None:
         sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(seat=0, category="meal"),))
         for key in ("std", "vip")
     )
-    sale.ask(commands.Move(order, sale.seat(order), "vip"))
+    sale.submit(commands.Move(order, sale.ticket_number(order), "vip"))
     partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
     for key in (UNSET, "day-1", "lunch"):
-        sale.ask(commands.CheckIn(sale.seat(order), 1, f"scan-{partition.asked}", list_key=key))
+        sale.submit(commands.CheckIn(sale.ticket_number(order), 1, f"scan-{partition.asked}", list_key=key))
 
 
 SCENARIOS = (invalid_plans, full_house, changed_spots, invalid_slots, changed_slots, day_tickets)

@@ -21,9 +21,9 @@ from msgspec import UNSET
 from tests.support.domain.partition import (
     NOW_MS,
     Partition,
-    category,
     dummy_payload,
     event_spec,
+    make_ticket_type,
     under_rules,
     with_capacity,
 )
@@ -44,10 +44,10 @@ from veltrix.lab.simulator.faults.processes import RollingUpgrade
 
 SIMULATED_S: Final = 8.0
 WALK_STEPS: Final = 100
-ADDED_COMMANDS: Final = 12
+COMMANDS_PER_VARIATION: Final = 12
 DAY_MS: Final = 86_400_000
 PAUSES_MS: Final = (*[0] * 12, 1_000, 60_000, 3_600_000, DAY_MS, 15 * DAY_MS, 120 * DAY_MS, 2_000 * DAY_MS)
-ABOUT_EVENTS: Final = (
+EVENT_COMMANDS: Final = (
     *(commands.CancelEvent(), commands.EndEvent(), commands.DeleteEvent()) * 2,
     commands.CancelDay("day-2", refund=True),
     commands.GiveUpBeacon(),
@@ -206,12 +206,12 @@ def rare_logs(rules_version: int) -> Iterator[Log]:
         if rules_version < first_version:
             continue
         scenario(partition := under_rules(rules_version))
-        yield adopting(_log_of(scenario.__name__.replace("_", " "), partition), rules_version)
+        yield with_adoption(_log_of(scenario.__name__.replace("_", " "), partition), rules_version)
     rare_decisions.accounts_of_rules_10(partition := under_rules(10), rules_version)
-    yield adopting(_log_of("accounts of rules 10", partition), 10)
+    yield with_adoption(_log_of("accounts of rules 10", partition), 10)
     malformed = Partition().envelope(commands.Cancel("x" * (limits.COMMAND_TEXT_MAX_CHARS + 1)))
     repeated = Log("repeated malformed command", 0, ((NOW_MS, encode_command(malformed)),) * 2)
-    yield adopting(repeated, rules_version)
+    yield with_adoption(repeated, rules_version)
 
 
 def _large_draw() -> Log:
@@ -236,7 +236,7 @@ def _long_waitlist(rules_version: int) -> Log:
 
 def _crowded_registration(rules_version: int) -> Log:
     partition = under_rules(rules_version)
-    event = partition.create(event_spec(100, categories=(category("std", price_minor=10_000),)))
+    event = partition.create(event_spec(100, categories=(make_ticket_type("std", price_minor=10_000),)))
     registration = partition.registered(event, person="payer")
     bodies: list[commands.Command] = [
         *(
@@ -263,7 +263,7 @@ def without_adoptions(log: Log) -> Log:
     return replace(log, records=records)
 
 
-def adopting(log: Log, rules_version: int, offset: int = 0) -> Log:
+def with_adoption(log: Log, rules_version: int, offset: int = 0) -> Log:
     """Return the log with a record at `offset` that adopts a rules version and leaves log time alone."""
     identity = command_id(["adopt", str(rules_version), str(offset)])
     envelope = Envelope(
@@ -283,7 +283,7 @@ def variation(log: Log, random: Random) -> Log:
         return log
     records = list(log.records[: random.randint(len(log.records) // 2 + 1, len(log.records))])
     now_ms = records[-1][0]
-    for _ in range(ADDED_COMMANDS):
+    for _ in range(COMMANDS_PER_VARIATION):
         now_ms += random.choice(PAUSES_MS)
         identity = command_id(["variation", str(len(records))])
         envelope = replace(_varied(random.choice(envelopes), random), id=identity, stamp_ms=now_ms)
@@ -318,7 +318,7 @@ def _varied(envelope: Envelope, random: Random) -> Envelope:
     """Return the command itself or another one about the same subject, perhaps from another sender."""
     body: Any = envelope.body
     if random.random() < 0.05:
-        body = random.choice(ABOUT_EVENTS)
+        body = random.choice(EVENT_COMMANDS)
     elif getattr(body, "registration", "") and random.random() < 0.5:
         body = _command_about(body.registration, envelope, random)
     senders: list[dict[str, Any]] = [

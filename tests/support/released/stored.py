@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import httpx
 
 from tests.support.filling.platform import Question
-from tests.support.filling.served import Connect
+from tests.support.filling.served import ClientFactory
 from tests.support.paths import RELEASED
 from tests.support.released.contents import content_of
 from tests.support.released.parts import read_parts
@@ -119,7 +119,7 @@ PREVIOUS_RELEASE = next(release for release in reversed(RELEASES) if release.fol
 
 
 async def fetch_responses(
-    connect: Connect, users: Mapping[str, Mapping[str, str]], questions: Iterable[Question]
+    connect: ClientFactory, users: Mapping[str, Mapping[str, str]], questions: Iterable[Question]
 ) -> Responses:
     """Send the requests, and return the current responses."""
     clients = {"": connect()} | {name: connect(**headers) for name, headers in users.items()}
@@ -228,7 +228,7 @@ def _by_identity(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
 
 
 @dataclass(frozen=True)
-class Corrected:
+class ExpectedChange:
     """A fix since a release, with the differences that it is expected to cause.
 
     `path` and `field` are regular expressions that must match in full. `before` and `today` are values or
@@ -254,7 +254,7 @@ def _fits(wanted: Any, value: Any) -> bool:
     return wanted is ... or (bool(wanted(value)) if callable(wanted) else wanted == value)
 
 
-NEW_IN_TEMPLATES = Corrected(
+NEW_IN_TEMPLATES = ExpectedChange(
     "There are more kinds of mail, and more variables.",
     r".*/v1/templates\b.*",
     r"(body\.)?(kinds|variables)\[\]",
@@ -262,7 +262,7 @@ NEW_IN_TEMPLATES = Corrected(
 )
 CORRECTED = [
     NEW_IN_TEMPLATES,
-    Corrected(
+    ExpectedChange(
         "A missing required file is a task.",
         "/v1/tasks",
         r"tasks\[\]",
@@ -270,7 +270,7 @@ CORRECTED = [
         lambda task: task["kind"] == "missing_files",
     ),
     *(
-        Corrected(
+        ExpectedChange(
             "The period that a restore may have lost ended up to a minute early.",
             "/v1/tasks",
             r"tasks\[\]",
@@ -281,14 +281,14 @@ CORRECTED = [
             (None, lambda task: "/2026-12-28T03:42:00.000Z/" in task["id"]),
         )
     ),
-    Corrected(
+    ExpectedChange(
         "Staff may move an order to a date that its buyer already has.",
         r"/v1/registrations/reg_\w+/other-dates.*",
         r"items\[\]",
         None,
     ),
     *(
-        Corrected(
+        ExpectedChange(
             "A refund that came back vanished from the list.", r"/v1/events/\w+/payments\?.*", *difference
         )
         for difference in (
@@ -299,7 +299,7 @@ CORRECTED = [
         )
     ),
     *(
-        Corrected(
+        ExpectedChange(
             "A refund that the provider had not accepted yet counted as sent.",
             r"/v1/events/\w+/payment-books.*",
             re.escape(field),
@@ -313,31 +313,31 @@ CORRECTED = [
             ("[].amount_minor", "-700", "0"),
         )
     ),
-    Corrected(
+    ExpectedChange(
         "the event page had the questions of the second step, and price steps that were over",
         path=r"/e/acme/devdays|/embed/\w+",
         before=lambda text: text in ("Company", "Early bird"),
         today=None,
     ),
-    Corrected(
+    ExpectedChange(
         "the seller's contact and address were missing although the invoices had them",
         path="/v1/branding",
         field="address|contact",
         before="",
     ),
-    Corrected(
+    ExpectedChange(
         "a link's export lacked the other dates of its order",
         path=r"/v1/registrations/(?!reg_)\w+/export",
         field=r"events\[\]",
         before=None,
     ),
-    Corrected(
+    ExpectedChange(
         "seats of a cancelled registration were exported as active",
         field=r".*\bstatus",
         before="active",
         today="cancelled",
     ),
-    Corrected(
+    ExpectedChange(
         "the history announced a reminder to pay to people who had paid or cancelled",
         path=".*/history",
         field=r"items\[\]",
@@ -345,7 +345,7 @@ CORRECTED = [
         today=None,
     ),
     *(
-        Corrected(
+        ExpectedChange(
             "a payment for a transferred ticket was listed as two", r"/v1/events/\w+/payments\b.*", *change
         )
         for change in (
@@ -354,29 +354,29 @@ CORRECTED = [
             ("total", 14, 13),
         )
     ),
-    Corrected(
+    ExpectedChange(
         "money that the organizer had not decided about was listed as a refund by bank transfer",
         path=r".*/transfer-refunds\b.*",
         field=r"items\[\]",
         before=lambda item: item is not None and item["name"] == "Iris Iban",
         today=None,
     ),
-    Corrected(
+    ExpectedChange(
         "a Swiss VAT number kept its punctuation in the XML",
         path=r".*/invoices/\d+/xml",
         field=r".*\.SpecifiedTaxRegistration\[\]\.ID\[\]\.text",
         before="CHE-123.456.788MWST",
         today="CHE123456788MWST",
     ),
-    Corrected("the door offered a price step that was sold out", r"/door/\w+/settings", r"sale\[\].*"),
-    Corrected("imports know more columns", r"/v1/events/\w+/uploads/\w+", r"fields\[\]", before=None),
-    Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
-    Corrected("there are more kinds of mails, which know more", path="/v1/templates", before=None),
+    ExpectedChange("the door offered a price step that was sold out", r"/door/\w+/settings", r"sale\[\].*"),
+    ExpectedChange("imports know more columns", r"/v1/events/\w+/uploads/\w+", r"fields\[\]", before=None),
+    ExpectedChange("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
+    ExpectedChange("there are more kinds of mails, which know more", path="/v1/templates", before=None),
 ]
 """The intended changes to recorded responses, in the order of the API's topics."""
 
 
-def unexplained(before: Responses, today: Responses, expected: Sequence[Corrected] = ()) -> str:
+def unexplained(before: Responses, today: Responses, expected: Sequence[ExpectedChange] = ()) -> str:
     """Return the differences that neither `CORRECTED` nor `expected` explains, one per line."""
     lines = [
         str(difference)

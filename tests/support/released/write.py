@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.drand import PUBLIC_KEY
-from tests.support.filling.announcements import CLUB, announce, count_tasks
+from tests.support.filling.announcements import CLUB, count_tasks, create_announcement_samples
 from tests.support.filling.beacon_draw import finish_beacon_draw, open_beacon_draw
 from tests.support.filling.fill import fill
 from tests.support.filling.guest_lists import change_guest_lists
@@ -35,7 +35,7 @@ from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
     FULL_SCOPES,
     URL,
-    Connect,
+    ClientFactory,
     MovedClock,
     config_of,
     moved_clock,
@@ -87,7 +87,7 @@ async def populate(
     await merchant.sell_in_advance()
     await clock.later(ADVANCE_SALE_MS / 1000)
     # `fill` moves the clock ahead of PostgreSQL's, which delays mails. Steps that wait for mail come first.
-    await announce(platform)
+    await create_announcement_samples(platform)
     async with own_mail_accounts(platform, services.microsoft):
         draw = await open_beacon_draw(platform)
         await change_guest_lists(platform)  # its erasure would delete the bank statement that `fill` uploads
@@ -116,7 +116,7 @@ def write_context(
 
 
 async def write_responses(
-    folder: Path, deployment: str, platform: RemotePlatform, connect: Connect, operations: list[str]
+    folder: Path, deployment: str, platform: RemotePlatform, connect: ClientFactory, operations: list[str]
 ) -> None:
     """Record all responses. Fail unless every operation has a successful one."""
     responses = await fetch_responses(connect, platform.users, platform.questions)

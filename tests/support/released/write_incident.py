@@ -24,7 +24,7 @@ from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
     FULL_SCOPES,
     URL,
-    Connect,
+    ClientFactory,
     MovedClock,
     config_of,
     moved_clock,
@@ -79,7 +79,7 @@ async def _veltrix(directory: Path, *arguments: str | Path) -> int:
 
 
 @asynccontextmanager
-async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[Connect]:
+async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[ClientFactory]:
     """After the block, the platform runs until it has stored that the operator was alerted to a problem."""
     with patch.multiple(limits, ALERT_INTERVAL_S=0.5, PROBLEM_CHECK_INTERVAL_S=0.5):
         async with served_app(Chat()) as url:

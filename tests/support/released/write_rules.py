@@ -65,7 +65,7 @@ API_TESTS: Final = (
     "tests/fast/events/test_days.py",
     "tests/fast/events/test_draws.py",
     "tests/fast/events/test_join_url.py",
-    "tests/fast/imports/test_moving_in.py",
+    "tests/fast/imports/test_third_party_exports.py",
     "tests/fast/notification/test_day_mails.py",
     "tests/fast/notification/test_ticket_mails.py",
     "tests/fast/door/test_box_office.py",
@@ -191,9 +191,9 @@ def measure_with_neighbours(log: Log, rules_version: int) -> Candidate:
 
     Branches alone miss a comparison of versions that is only a part of an expression.
     """
-    candidate = measure(sources.adopting(log, rules_version), rules_version)
+    candidate = measure(sources.with_adoption(log, rules_version), rules_version)
     for neighbour in RULES.keys() & {rules_version - 1, rules_version + 1}:
-        pairs = zip(candidate.results, _results(sources.adopting(log, neighbour)), strict=False)
+        pairs = zip(candidate.results, _results(sources.with_adoption(log, neighbour)), strict=False)
         for length, (own, other) in itertools.islice(enumerate(pairs, 1), 1, None):
             other.decision["rules_version"] = rules_version
             if own == other:
@@ -273,7 +273,7 @@ def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Record
     simulated = _simulated(rules_version)
     chosen = list(_simulated_sample(simulated, covered))
     for log in (sources.unusual_records(rules_version), *sources.logs_at_limits(rules_version)):
-        chosen.append(measure(sources.adopting(log, rules_version), rules_version, max_records=None))
+        chosen.append(measure(sources.with_adoption(log, rules_version), rules_version, max_records=None))
         covered.update(chosen[-1].features)
     for log in sources.rare_logs(rules_version):
         chosen.append(measure(log, rules_version, max_records=None))
@@ -294,7 +294,7 @@ def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Record
 def _upgraded(log: Log, rules_version: int, random: Random) -> Log:
     """Return a log that starts under an older rules version and upgrades at a random offset."""
     offset, older_version = random.randrange(2, len(log.records)), random.randrange(1, rules_version)
-    upgraded = sources.adopting(sources.adopting(log, rules_version, offset), older_version)
+    upgraded = sources.with_adoption(sources.with_adoption(log, rules_version, offset), older_version)
     return replace(upgraded, source=f"upgrade in {log.source}")
 
 

@@ -47,7 +47,7 @@ class S3:
         self.sftp_settings = sftp_settings
         self._server_port = server_port
         self.port = free_port()
-        self.is_away = False
+        self.is_down = False
         self.requests = 0
 
     def settings(self, path: str) -> dict[str, str]:
@@ -60,7 +60,7 @@ class S3:
 
     async def _copy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(OSError):
-            while (chunk := await reader.read(1 << 20)) and not self.is_away:
+            while (chunk := await reader.read(1 << 20)) and not self.is_down:
                 self.requests += chunk.count(b" HTTP/1.1\r\n")
                 writer.write(chunk)
                 await writer.drain()

@@ -7,7 +7,7 @@ from tests.support.platform import Platform
 from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.ports.registration import ConsolePorts
 
-PLAYED_BY_CLIENTS = {
+SIMULATED_OPERATIONS = {
     "holders": "importRegistrations checkIn closeEvent erasePerson moveRegistration transferRegistration",
     "invoices": "savePaymentAccount saveInvoiceDetails writeInvoice returnMoney releaseRegistration",
     "conference": "addonsRegistration offerTicket acceptOffer",
@@ -20,7 +20,7 @@ PLAYED_BY_CLIENTS = {
 }
 """Operation ids, keyed by a simulator feature that exercises them."""
 
-NOT_PLAYED = {
+SKIPPED_OPERATIONS = {
     "change how pages and documents look": (
         "savePrintDesign saveEventPrintDesign uploadImage saveWebsite saveBranding saveEventBranding "
         "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix uploadBlankForm"

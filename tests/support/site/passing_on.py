@@ -19,7 +19,7 @@ from veltrix.ports.notification.attachments import Attachment
 
 ADA = {"name": "Ada Lovelace", "email": "ada@example.org"}
 BO = {"name": "Bo Newman", "email": "bo@example.org"}
-WAYS = [(way, by) for way in ("offer", "seat", "all") for by in ("holder", "organizer")]
+TRANSFER_CASES = [(way, by) for way in ("offer", "seat", "all") for by in ("holder", "organizer")]
 """Pairs of transfer method and initiator: an offer that Bo accepts, or a direct transfer of one or all
 tickets.
 """

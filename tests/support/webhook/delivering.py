@@ -21,7 +21,7 @@ from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"k" * 32
@@ -38,21 +38,21 @@ class DeliveryHarness:
     notices: Any
     notification_settings: Any
     timeout_s: float = 15.0
-    stage: NotificationHarness = field(default_factory=NotificationHarness)
+    fact_source: NotificationHarness = field(default_factory=NotificationHarness)
     service: Any = None
 
     async def start(self) -> None:
         """Start a new service instance on the same stores."""
-        self.stage.notices = self.notices
-        self.notices.now_ms = self.stage.now_ms
+        self.fact_source.notices = self.notices
+        self.notices.now_ms = self.fact_source.now_ms
         poster = WebhookPoster(LOOPBACK, timeout_s=self.timeout_s)
         self.service = NotificationService(
             notices=self.notices,
-            queries=self.stage.ledger,
-            feed=self.stage.feed,
-            vault=self.stage.vault,
-            mail=[self.stage.mailbox],
-            clock=self.stage.clock,
+            queries=self.fact_source.ledger,
+            feed=self.fact_source.feed,
+            vault=self.fact_source.vault,
+            mail=[self.fact_source.mailbox],
+            clock=self.fact_source.clock,
             entropy=SeededRandomBytes(),
             settings=settings(),
             stores=NotificationStores(self.notification_settings, self.notices, self.notices, poster, KEY),
@@ -66,7 +66,7 @@ class DeliveryHarness:
 
     async def endpoint(self, url: str, name: str = "ep_" + "1" * 32, **fields: Any) -> Endpoint:
         """Create an endpoint with the test receiver's signing secret."""
-        now_ms = self.stage.clock.now_ms()
+        now_ms = self.fact_source.clock.now_ms()
         endpoint = Endpoint(name, ORGANIZER, url, created_ms=now_ms, changed_ms=now_ms, **fields)
         await self.notification_settings.put_endpoint(endpoint)
         sealed = encrypt_secret(SECRET.encode(), KEY, b"n" * NONCE_BYTES, name, f"sgn_{name[3:]}")
@@ -78,13 +78,15 @@ class DeliveryHarness:
     async def action(self, kind: AdminActionKind, **fields: Any) -> int:
         """Queue an admin action, timestamped after all existing facts."""
         number: int = await self.notification_settings.add_action(
-            AdminAction(kind, ORGANIZER, self.stage.clock.now_ms() + 1, **fields)
+            AdminAction(kind, ORGANIZER, self.fact_source.clock.now_ms() + 1, **fields)
         )
         return number
 
     async def webhooks(self, **wanted: Any) -> list[Delivery]:
         """Return the webhook deliveries, oldest first."""
-        deliveries = await self.notices.search(Wanted(ORGANIZER, channel=WEBHOOK, **wanted), None, 1_000)
+        deliveries = await self.notices.search(
+            NoticeFilter(ORGANIZER, channel=WEBHOOK, **wanted), None, 1_000
+        )
         return list(reversed(deliveries))
 
     async def attempts(self, delivery: Delivery) -> list[AttemptRow]:
@@ -122,7 +124,7 @@ class DeliveryHarness:
                 if not self.idle:
                     await asyncio.sleep(PAUSE_S)  # attempts end without a signal, and some take seconds
                     continue
-                self.stage.clock.ms += HOUR_MS
+                self.fact_source.clock.ms += HOUR_MS
                 self.service._planner._wake.set()
                 self.service._dispatcher.wake()
                 await asyncio.sleep(0)
@@ -134,7 +136,7 @@ async def delivering(
 ) -> AsyncIterator[DeliveryHarness]:
     """Yield a running harness. The caller must close the stores."""
     harness = DeliveryHarness(notices, notification_settings, timeout_s)
-    await harness.stage.begin()
+    await harness.fact_source.begin()
     await harness.start()
     try:
         yield harness

@@ -42,10 +42,10 @@ class FlakyHandler:
 
 async def publish_three_registrations(harness):
     """Publish five facts: an event's creation and opening, and three registrations."""
-    event = await harness.stage.event()
+    event = await harness.fact_source.event()
     for name in PEOPLE:
-        await harness.stage.register(event, name)
-    await harness.stage.publish()
+        await harness.fact_source.register(event, name)
+    await harness.fact_source.publish()
     return event
 
 

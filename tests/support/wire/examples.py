@@ -59,7 +59,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Refusal
 
-MS = 1_800_000_000_123
+TIMESTAMP_MS = 1_800_000_000_123
 ORGANIZER = "org_acme"
 COMMAND = "cmd_00112233445566778899aabbccddeeff"
 EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
@@ -84,12 +84,12 @@ SPEC = EventSpec(
             ("main", "dinner"),
             price_minor=19_500,
             currency="CHF",
-            window=Window(MS, MS + 86_400_000),
+            window=Window(TIMESTAMP_MS, TIMESTAMP_MS + 86_400_000),
         ),
     ),
     description=Text("en", {"en": "Two days “by the lake”\n…"}),
     venue=Text("en", {"en": "Kursaal, Zürich"}),
-    windows=(Window(MS, closes_ms=None),),
+    windows=(Window(TIMESTAMP_MS, closes_ms=None),),
     seats_per_registration=4,
     seats_per_person=6,
     one_per_email=True,
@@ -123,7 +123,7 @@ HANDOVER = Handover(
         ),
     ),
     (Funds(PAYMENT, Pot.PRICE, seat=1, order=ORDER, refund="", amount_minor=12_000),),
-    (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, MS, "", arrived_minor=0),),
+    (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, TIMESTAMP_MS, "", arrived_minor=0),),
     (Buyer(ORDER, "reg_" + "0c" * 16, holder=1),),
 )
 BODIES: dict[str, Command] = {
@@ -144,7 +144,7 @@ BODIES: dict[str, Command] = {
     "move": commands.Move(REGISTRATION, seat=7, category="dinner"),
     "transfer": commands.Transfer(REGISTRATION, BOB, BOX, seat=7),
     "change_answers": commands.ChangeAnswers(REGISTRATION, ANN, BOX, form_version=2),
-    "check_in": commands.CheckIn(seat=7, holder=2, scan_id="scan-1", scanned_at_ms=MS, undo=False),
+    "check_in": commands.CheckIn(seat=7, holder=2, scan_id="scan-1", scanned_at_ms=TIMESTAMP_MS, undo=False),
     "erase_person": commands.ErasePerson(ANN),
     "continue_promotions": commands.ContinuePromotions(),
     "adopt_rules": commands.AdoptRules(1),
@@ -155,7 +155,7 @@ BODIES: dict[str, Command] = {
     "record_payment": commands.RecordPayment(
         REGISTRATION, ANN, amount_minor=12_000, reference="RF18 5390 0754 7034"
     ),
-    "correct_time": commands.CorrectTime(MS + 17),
+    "correct_time": commands.CorrectTime(TIMESTAMP_MS + 17),
     "correct_hold": commands.CorrectHold(REGISTRATION, hold_number=2, ahead_ms=86_400_000),
     "question_payment": commands.QuestionPayment(REGISTRATION, "pay_" + "0d" * 16),
     "open_payment": commands.OpenPayment(REGISTRATION, "pay_" + "0e" * 16),
@@ -208,7 +208,7 @@ BODIES: dict[str, Command] = {
     "settle_account": commands.SettleAccount(REGISTRATION),
     "leave_occurrence": commands.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
     "join_occurrence": commands.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
-    "mark_restored": commands.MarkRestored(MS, skip_seats=10_000),
+    "mark_restored": commands.MarkRestored(TIMESTAMP_MS, skip_seats=10_000),
     "follow_event": commands.FollowEvent(REGISTRATION, event_version=3),
     "move_day": commands.MoveDay("day-2", "2027-05-09T10:00", "2027-05-09T12:00"),
     "cancel_day": commands.CancelDay("day-2", refund=True),
@@ -247,7 +247,7 @@ def envelope(kind: str) -> Envelope:
         event="" if kind in WITHOUT_EVENT else EVENT,
         body=BODIES[kind],
         actor=actor,
-        stamp_ms=MS,
+        stamp_ms=TIMESTAMP_MS,
         fingerprint="" if actor is Actor.SYSTEM else "f0" * 16,
         holder=1 if actor is Actor.REGISTRANT and kind != "register" else None,
     )
@@ -293,18 +293,21 @@ ENTRIES = {
     FactKind.REGISTRATION_UNVERIFIED: Entry("", (1 << 48) | 1042),
     FactKind.REGISTRATION_ENTERED: Entry("3b" * 16, (1 << 48) | 1050, listed=True),
 }
-_CLOSED = DrawProgress(MS, entries=2, list_hash="11" * 32, round=35_732_222)
-_REVEALED = replace(_CLOSED, secret="5e" * 32, signature="51" * 48, revealed_ms=MS)
+_CLOSED = DrawProgress(TIMESTAMP_MS, entries=2, list_hash="11" * 32, round=35_732_222)
+_REVEALED = replace(_CLOSED, secret="5e" * 32, signature="51" * 48, revealed_ms=TIMESTAMP_MS)
 _FIXED = replace(
-    _CLOSED, pools=(DrawnPool("main", seats=9, outside=1),), latest_round=35_732_211, round_fixed_ms=MS
+    _CLOSED,
+    pools=(DrawnPool("main", seats=9, outside=1),),
+    latest_round=35_732_211,
+    round_fixed_ms=TIMESTAMP_MS,
 )
 DRAWS = {
     FactKind.DRAW_ROUND_FIXED: _FIXED,
-    FactKind.DRAW_PUBLISHED: replace(_FIXED, published_ms=MS),
+    FactKind.DRAW_PUBLISHED: replace(_FIXED, published_ms=TIMESTAMP_MS),
     FactKind.DRAW_CLOSED: _CLOSED,
-    FactKind.DRAW_BEACON_GIVEN_UP: replace(_CLOSED, given_up_ms=MS),
+    FactKind.DRAW_BEACON_GIVEN_UP: replace(_CLOSED, given_up_ms=TIMESTAMP_MS),
     FactKind.DRAW_REVEALED: _REVEALED,
-    FactKind.DRAW_FINISHED: replace(_REVEALED, finished_ms=MS, last_seated_place=1),
+    FactKind.DRAW_FINISHED: replace(_REVEALED, finished_ms=TIMESTAMP_MS, last_seated_place=1),
 }
 
 
@@ -316,7 +319,7 @@ def registration(kind: FactKind) -> Registration:
     if kind is FactKind.REGISTRATION_SEAT_CANCELLED:
         tickets = (replace(SEATS[0], active=False), SEATS[1])
     if kind is FactKind.SEAT_CHECKED_IN:
-        tickets = (replace(SEATS[0], checked_in_ms=MS), SEATS[1])
+        tickets = (replace(SEATS[0], checked_in_ms=TIMESTAMP_MS), SEATS[1])
     if kind is FactKind.REGISTRATION_TRANSFERRED:
         tickets = (replace(SEATS[0], holder=2, box=BOX), SEATS[1])
     if kind in ADDONS:
@@ -338,12 +341,12 @@ def registration(kind: FactKind) -> Registration:
         person=ANN,
         box=BOX,
         seats=tickets,
-        decided_ms=MS,
-        changed_ms=MS,
+        decided_ms=TIMESTAMP_MS,
+        changed_ms=TIMESTAMP_MS,
         version=1 if held else 2,
         access_code="c0" * 16,
         hold_number=1,
-        hold_deadline_ms=MS + 900_000 if held else None,
+        hold_deadline_ms=TIMESTAMP_MS + 900_000 if held else None,
         external_ref="invoice 17/2027" if kind is FactKind.REGISTRATION_CONFIRMED else None,
         payment=Payment(PaymentMethod.TRANSFER, paid_minor=36_500)
         if kind is FactKind.REGISTRATION_PAYMENT_RECORDED
@@ -365,9 +368,17 @@ def event_after(kind: FactKind) -> Event:
     if kind is FactKind.EVENT_DAY_MOVED:
         spec = spec.with_days([first, Day(*second, moved_from="2037-05-08T10:00")])
     if kind is FactKind.EVENT_DAY_CANCELLED:
-        spec = spec.with_days([first, Day(*second, cancelled=True, refund=DayRefund(MS))])
+        spec = spec.with_days([first, Day(*second, cancelled=True, refund=DayRefund(TIMESTAMP_MS))])
     return Event(
-        EVENT, ORGANIZER, spec, "key_" + "0b" * 16, MS, MS, status, version, MS if reminded else None
+        EVENT,
+        ORGANIZER,
+        spec,
+        "key_" + "0b" * 16,
+        TIMESTAMP_MS,
+        TIMESTAMP_MS,
+        status,
+        version,
+        TIMESTAMP_MS if reminded else None,
     )
 
 
@@ -394,7 +405,7 @@ def fact(kind: FactKind) -> Fact:
         FactKind.RULES_ADOPTED: {"rules_version": 1},
         FactKind.EVENT_DAY_MOVED: {"reason": "day-2"},
         FactKind.EVENT_DAY_CANCELLED: {"reason": "day-2"},
-        FactKind.EVENT_RESTORED: {"seat": 10_008, "restored_ms": MS},
+        FactKind.EVENT_RESTORED: {"seat": 10_008, "restored_ms": TIMESTAMP_MS},
     }
     extra = extras.get(kind, {})
     if kind is FactKind.RULES_ADOPTED:
@@ -403,7 +414,9 @@ def fact(kind: FactKind) -> Fact:
         return Fact(kind, EVENT, ORGANIZER, **extra)
     if kind in DRAWS:
         opened = event_after(FactKind.EVENT_OPENED)
-        drawn = replace(opened, spec=replace(SPEC, draw=Draw(MS, commitment="c0" * 32)), draw=DRAWS[kind])
+        drawn = replace(
+            opened, spec=replace(SPEC, draw=Draw(TIMESTAMP_MS, commitment="c0" * 32)), draw=DRAWS[kind]
+        )
         return Fact(kind, EVENT, ORGANIZER, event_after=drawn)
     if kind.startswith("event."):
         return Fact(kind, EVENT, ORGANIZER, event_after=event_after(kind), **extra)
@@ -416,7 +429,7 @@ FACTS = {
         seq=2_147_483_700,
         offset=2_147_483_648,
         command=COMMAND,
-        log_time_ms=MS,
+        log_time_ms=TIMESTAMP_MS,
         trace=TRACE,
         fact=fact(kind),
     )

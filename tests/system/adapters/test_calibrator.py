@@ -8,7 +8,7 @@ import pytest
 from veltrix.adapters.calibrator import CommandCalibrator
 from veltrix.ports.errors import PortError
 
-WAITING = """
+SLEEPING_SCRIPT = """
 import os, pathlib, signal, time
 state = pathlib.Path(os.environ["STATE"])
 signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -32,7 +32,7 @@ async def test_a_cancelled_measurement_can_clean_up(tmp_path):
     state = tmp_path / "state"
     state.touch()
     task = asyncio.create_task(
-        CommandCalibrator((sys.executable, "-c", WAITING), {"STATE": str(state)}).calibrate()
+        CommandCalibrator((sys.executable, "-c", SLEEPING_SCRIPT), {"STATE": str(state)}).calibrate()
     )
     while not (state.read_text() == "measuring" or task.done()):  # noqa: ASYNC110 - files have no event
         await asyncio.sleep(0.01)

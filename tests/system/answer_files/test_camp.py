@@ -21,10 +21,10 @@ PRICES = {
     "payment": {"at_door": True},
     "quantity_discounts": [{"min_tickets": 2, "percent": 20, "categories": ["child"]}],
 }
-TEXT = "document.querySelector('main').innerText"
+PAGE_TEXT_JS = "document.querySelector('main').innerText"
 
 
-async def enter(tab, prefix, values):
+async def fill_fields(tab, prefix, values):
     for name, value in values.items():
         await tab.run(f"""{{
             const fields = [...document.querySelectorAll('[name="{prefix}{name}"]:not([type=hidden])')];
@@ -41,7 +41,7 @@ async def choose_file(tab, seat, content, expected):
         picker.files = files.files;
         picker.dispatchEvent(new Event("change", {{bubbles: true}}));
     }}""")
-    await tab.until(f"{TEXT}.includes('{expected}')")
+    await tab.until(f"{PAGE_TEXT_JS}.includes('{expected}')")
 
 
 async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path):
@@ -56,35 +56,37 @@ async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path
             for row, question in enumerate(QUESTIONS):
                 await tab.open_dialog("Add question")
                 await tab.click("More options")
-                await enter(tab, f"q{row}.", question | {"required": "1", "each": "1", "ticket.child": "1"})
+                await fill_fields(
+                    tab, f"q{row}.", question | {"required": "1", "each": "1", "ticket.child": "1"}
+                )
                 await check_page(tab)
                 await tab.follow("Save")
             await tab.open(f"{url}/e/{event}")
-            await enter(tab, "n.", {"child": "2"})
+            await fill_fields(tab, "n.", {"child": "2"})
             await tab.follow("Continue")
-            assert "Which" not in await tab.run(TEXT)
-            await enter(tab, "", {"name": "Ada", "email": "ada@example.org"})
-            await enter(
+            assert "Which" not in await tab.run(PAGE_TEXT_JS)
+            await fill_fields(tab, "", {"name": "Ada", "email": "ada@example.org"})
+            await fill_fields(
                 tab,
                 "s0.",
                 {"attendee": "Mia", "q.born": "2021-03-04", "q.allergies": "true", "q.which": "Nuts"},
             )
-            await enter(tab, "s1.", {"attendee": "Ben", "q.born": "2029-03-04", "q.allergies": "false"})
+            await fill_fields(tab, "s1.", {"attendee": "Ben", "q.born": "2029-03-04", "q.allergies": "false"})
             await choose_file(tab, 0, "A letter", "Choose a PDF")
             await choose_file(tab, 0, "%PDF-1.7", "signed 0.pdf")
             await tab.leave("location.reload()")
             await tab.leave("document.getElementById('order').click()")
-            page = await tab.run(TEXT)
+            page = await tab.run(PAGE_TEXT_JS)
             assert "age below 8" in page and "signed 0.pdf" in page and page.count("Which") == 1
             tab.errors[:] = [error for error in tab.errors if "422" not in error]
             await check_page(tab)
-            await enter(tab, "s1.", {"q.born": "2019-03-04"})
+            await fill_fields(tab, "s1.", {"q.born": "2019-03-04"})
             await tab.leave("document.getElementById('order').click()")
             await check_page(tab)
-            assert "€360" in await tab.run(TEXT)  # two tickets of €200, with 20% off the second
+            assert "€360" in await tab.run(PAGE_TEXT_JS)  # two tickets of €200, with 20% off the second
             order = await tab.run("location.href")
             await tab.open(f"{url}/console/events/{event}/answer-files")
-            assert "1 of 2" in await tab.run(TEXT)
+            assert "1 of 2" in await tab.run(PAGE_TEXT_JS)
             await check_page(tab)
             await tab.leave("document.querySelector('.items a').click()")
             await check_page(tab)
@@ -97,4 +99,4 @@ async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path
             await choose_file(tab, 1, "%PDF-1.7", "signed 1.pdf")
             await check_page(tab)
             await tab.follow("Save")
-            assert "missing" not in await tab.run(TEXT)
+            assert "missing" not in await tab.run(PAGE_TEXT_JS)

@@ -99,7 +99,7 @@ class Machine:
             float(metrics.partition(f'veltrix_problems{{kind="{kind}"}}')[2].split()[0]),
         )
 
-    async def pass_rounds(self):
+    async def wait_for_alert_checks(self):
         """Wait for enough periodic checks to trigger any pending alert. Each check sends a heartbeat."""
         target = self.chat.heartbeats + limits.ALERT_ROUNDS + 1
         await until(lambda: self.chat.heartbeats >= target, "more heartbeats")
@@ -266,10 +266,10 @@ async def test_problem_and_resolution_are_reported_once_on_every_channel(machine
     async with cause(machine):
         await until(lambda: machine.chat.about(words), "the alert")
         assert await machine.reports(kind, words) == (1, 1, 1)
-        await machine.pass_rounds()
+        await machine.wait_for_alert_checks()
     await until(lambda: "Resolved" in machine.chat.about(words), "the end")
     assert await machine.reports(kind, words) == (0, 0, 0)
-    await machine.pass_rounds()
+    await machine.wait_for_alert_checks()
     assert machine.chat.about(words) == ["Problem", "Resolved"]
 
 
@@ -277,7 +277,7 @@ async def test_a_working_shop_causes_no_alert(machine):
     with await machine.shop() as shop:
         await asyncio.to_thread(shop.buy)
     await machine.back_up()
-    await machine.pass_rounds()
+    await machine.wait_for_alert_checks()
     assert machine.chat.messages == []
 
 

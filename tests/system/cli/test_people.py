@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from tests.support.e2e.running import ServerProcess, key_of, person, veltrix
-from tests.support.invoices.business import SELLER, TAXED
+from tests.support.invoices.business import SELLER, TAXED_EVENT
 
 
 async def test_person_is_exported_and_after_confirmation_erased_from_all_events(
@@ -42,7 +42,7 @@ async def test_erase_reports_owed_refunds_and_retained_invoices(shared_platform:
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
-        event = await shared_platform.open_event(key, **TAXED)
+        event = await shared_platform.open_event(key, **TAXED_EVENT)
         created = await organizer.post(
             f"/v1/events/{event}/registrations",
             json=person(4731) | {"invoice": {}},

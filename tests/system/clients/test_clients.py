@@ -28,10 +28,10 @@ from tests.support.paths import SUPPORT
 from veltrix.lab.cluster.tools import CHECKOUT, EngineMissing, Tools
 
 FLOWS = SUPPORT / "clients" / "flows"
-SPECTRAL = "extends: ['spectral:oas']\n"
+SPECTRAL_CONFIG = "extends: ['spectral:oas']\n"
 GENERATOR_JAR = "import openapi_generator_cli as cli; print(cli.__path__[0] + '/openapi-generator.jar')"
 # Without tests and pages, which take most of the time and are not used.
-PARTS = (
+GENERATOR_PROPERTIES = (
     "apis=Events:Registrations:Organizing,models,supportingFiles,"
     "apiTests=false,modelTests=false,apiDocs=false,modelDocs=false"
 )
@@ -192,7 +192,7 @@ def test_openapi_generator_client_completes_the_registration_flow(workspace, ser
     workspace.run(
         java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar, "generate",
         "-i", "openapi.json", "-g", "python", "-o", ".", "--package-name", "generated",
-        "--global-property", PARTS,
+        "--global-property", GENERATOR_PROPERTIES,
     )  # fmt: skip
     workspace.run(workspace.python, workspace.copy_flow("openapi_generator.py"), server.url, server.key)
 
@@ -222,6 +222,6 @@ def test_redocly_reports_no_errors_or_warnings(workspace):
 
 
 def test_spectral_reports_no_problems_or_hints(workspace):
-    (workspace.directory / ".spectral.yaml").write_text(SPECTRAL)
+    (workspace.directory / ".spectral.yaml").write_text(SPECTRAL_CONFIG)
     command = ("lint", "openapi.json", "--fail-severity=hint", "--format=json")
     assert workspace.run_node("@stoplight/spectral-cli/dist/index.js", *command).startswith("[]")

@@ -1,8 +1,8 @@
 """Tests that a draw (ticket lottery) survives kill -9 of a cluster's processes.
 
 The draw takes its random value from a fake of the public drand beacon, and publishes a proof from which the
-result can be recomputed. `dying_draw` kills the first processing process that reaches the middle of the draw.
-A process's `watch` attribute is its base URL.
+result can be recomputed. `kill_during_draw_environment` kills the first processing process that reaches the
+middle of the draw. A process's `watch` attribute is its base URL.
 """
 
 from __future__ import annotations
@@ -14,7 +14,13 @@ import pytest
 
 from tests.support.cluster.running import START_TIMEOUT_S, open_event
 from tests.support.drand import drand_double
-from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entrants, dying_draw
+from tests.support.e2e.draws import (
+    ENTRANTS,
+    EVENT_CHANGES,
+    SHORT_LEASES,
+    Entrants,
+    kill_during_draw_environment,
+)
 
 
 @pytest.mark.timeout(400)
@@ -26,7 +32,7 @@ async def test_successor_finishes_an_interrupted_draw_according_to_its_proof(clu
     """
     with drand_double() as drand:
         drand.late_ms = 3_600_000  # a round is assigned, but its signature is withheld
-        crash_settings = dying_draw(cluster.directory / "dying")
+        crash_settings = kill_during_draw_environment(cluster.directory / "dying")
         (registration, *_), (owner,) = await asyncio.gather(
             cluster.start("registration", "notification", "ticker", **drand.settings, **SHORT_LEASES),
             cluster.start("processing", **crash_settings),

@@ -18,9 +18,9 @@ from tests.support.e2e.running import person
 from veltrix.domain.limits import NEWEST_RULES
 
 PRICE = 2500
-PERCENT = {"percent": 20}
-ORDERS = 3
-KINDS = ("processing", "ticker", "registration")
+PARTIAL_REFUND = {"percent": 20}
+ORDERS_PER_EVENT = 3
+SERVICE_KINDS = ("processing", "ticker", "registration")
 
 
 async def post(client, process, path, body=None):
@@ -39,7 +39,7 @@ async def create_paid_orders(client, process, key):
     while len(by_partition) < PARTITIONS:
         event = await open_event(process.watch, key, f"event-{next(numbers)}", payment={"at_door": True})
         orders = []
-        for _ in range(ORDERS):
+        for _ in range(ORDERS_PER_EVENT):
             result = await post(client, process, f"/v1/events/{event}/registrations", person(next(numbers)))
             orders.append(f"/v1/registrations/{result['registration']['id']}")
             await post(client, process, f"{orders[-1]}/payments", {"amount_minor": PRICE})
@@ -50,7 +50,7 @@ async def create_paid_orders(client, process, key):
 
 async def refund_orders(client, process, orders):
     """Refund a percentage of each order, and return the rules versions with the amounts that are owed."""
-    results = [await post(client, process, f"{order}/money-returns", PERCENT) for order in orders]
+    results = [await post(client, process, f"{order}/money-returns", PARTIAL_REFUND) for order in orders]
     return {
         (result["decision"]["rules_version"], -result["registration"]["payment"]["due_minor"])
         for result in results
@@ -75,9 +75,9 @@ async def test_both_releases_decide_alike_until_the_new_rules_are_adopted(
     )
     assert code == 0, err
     try:
-        *old_deciders, old = await cluster.start(*KINDS, **released)
+        *old_deciders, old = await cluster.start(*SERVICE_KINDS, **released)
         await cluster.prepare()
-        *_, new = await cluster.start(*KINDS)
+        *_, new = await cluster.start(*SERVICE_KINDS)
         key = await cluster.key()
         await wait_for_partitions(cluster, "count(DISTINCT owner)", 2)
         await wait_for_partitions(cluster, "min(rules_version)", 11)
@@ -89,13 +89,13 @@ async def test_both_releases_decide_alike_until_the_new_rules_are_adopted(
             # The old registration process alone holds the new rules back.
             for process in old_deciders:
                 assert await process.end() == 0
-            refusal = await post(client, new, f"{third[0]}/money-returns", PERCENT)
+            refusal = await post(client, new, f"{third[0]}/money-returns", PARTIAL_REFUND)
             assert refusal["type"].endswith("upgrade_in_progress")
             assert await refund_orders(client, old, second) == {(11, PRICE)}
 
             assert await old.end() == 0
             await wait_for_partitions(cluster, "min(rules_version)", NEWEST_RULES)
             assert await refund_orders(client, new, third) == {(NEWEST_RULES, PRICE // 5)}
-        await assert_audit_passes(cluster, 3 * ORDERS * PARTITIONS)
+        await assert_audit_passes(cluster, 3 * ORDERS_PER_EVENT * PARTITIONS)
     finally:
         await cluster.close()

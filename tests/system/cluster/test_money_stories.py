@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from tests.support.cluster.killing import VICTIMS, Killer, Moment
+from tests.support.cluster.killing import KILLED_KINDS, Killer, Moment
 from tests.support.cluster.running import assert_audit_passes
 from tests.support.money_stories.on_cluster import open_shared_cluster
 from tests.support.money_stories.steps import Step
@@ -75,7 +75,7 @@ async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
     broken = [f"{story}\n  {story.steps}" for story in stories if story.violations]
     assert not broken, "\n\n".join(broken)
     assert not killer.errors
-    assert {kind for kind, _ in killer.kills} == set(VICTIMS)
+    assert {kind for kind, _ in killer.kills} == set(KILLED_KINDS)
     await assert_audit_passes(cluster, sum(len(story.steps) for story in stories))
     return stories
 

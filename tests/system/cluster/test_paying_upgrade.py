@@ -27,7 +27,7 @@ from veltrix.domain.limits import NEWEST_RULES
 PRICE = 2500
 REFUND = PRICE // 2
 BUYERS_AT_ONCE = 3
-KINDS = ("processing", "ticker", "notification", "registration")
+SERVICE_KINDS = ("processing", "ticker", "notification", "registration")
 SELLER = {"name": "Society", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 MANUAL = (Path(__file__).parents[3] / "docs/operators/updating.md").read_text()
 TERMS = {
@@ -264,7 +264,7 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
     pin = f"processing.rules_version={pinned}"
     assert (await cluster.run("cluster", "settings", "set", pin, **released))[0] == 0
     try:
-        processes = await cluster.start(*KINDS, **released)
+        processes = await cluster.start(*SERVICE_KINDS, **released)
         _, out, _ = await cluster.run(
             "key",
             "create",

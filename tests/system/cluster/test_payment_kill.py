@@ -20,7 +20,7 @@ from tests.support.cluster.running import START_TIMEOUT_S, assert_audit_passes
 from tests.support.e2e.buyers import CREATE_REFUND, CREATE_SESSION, GET_SESSION, REFUND_MINOR, Buyer
 from tests.support.e2e.running import EVENT
 
-MOMENTS = [
+KILL_POINTS = [
     ("registration", CREATE_SESSION, "before"),
     ("registration", CREATE_SESSION, "after"),
     ("registration", GET_SESSION, "after"),
@@ -66,7 +66,7 @@ class ClusterBuyer(Buyer):
         pids = [process.process.pid for process in self.alive("registration")]
         return next(pid for pid in pids if asked.port in _ports(pid))
 
-    async def revive(self) -> None:
+    async def restart_server(self) -> None:
         """Only wait: another process takes over, and `supervise` replaces the dead one."""
         await asyncio.sleep(0.1)
 
@@ -105,9 +105,9 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     event = (await buyer.request("POST", "/v1/events", EVENT | {"payment": {"online": {}}}))["id"]
     await buyer.request("POST", f"/v1/events/{event}/open")
     supervising = asyncio.create_task(buyer.supervise())
-    for number, (buyer.kind, request, step) in enumerate(MOMENTS, start=1):
+    for number, (buyer.kind, request, step) in enumerate(KILL_POINTS, start=1):
         double.notices.clear()
-        buyer.die_at(request, step, 0.0)
+        buyer.kill_server_at(request, step, 0.0)
         payment = await buyer.buy(event, number)
         async with asyncio.timeout(START_TIMEOUT_S):
             while buyer.deaths < number:
@@ -122,7 +122,7 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
             (checkout.state, checkout.refunded) for checkout in checkouts if checkout.state != "open"
         ] == [("complete", REFUND_MINOR)]
     listed = await buyer.request("GET", f"/v1/events/{event}/registrations")
-    assert [registration["status"] for registration in listed["items"]] == ["confirmed"] * len(MOMENTS)
+    assert [registration["status"] for registration in listed["items"]] == ["confirmed"] * len(KILL_POINTS)
     supervising.cancel()
-    await assert_audit_passes(cluster, len(MOMENTS))
+    await assert_audit_passes(cluster, len(KILL_POINTS))
     double.close()

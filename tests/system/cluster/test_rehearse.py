@@ -38,7 +38,7 @@ from veltrix.ops.cluster_files.topology import Kind
 pytestmark = pytest.mark.slow
 
 FAULTS = ["processing-kill", "processing-pause", "processing-slow", "everything-kill"]
-SHORT = Rehearsal(rate_per_s=12.0, events=3, warm_s=3.0, after_s=4.0, hold_share=0.7)
+SHORT_REHEARSAL = Rehearsal(rate_per_s=12.0, events=3, warm_s=3.0, after_s=4.0, hold_share=0.7)
 
 
 @pytest.fixture(scope="module")
@@ -70,7 +70,7 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
     Everybody gets one response and one notice, the ledger matches the log, and a replaced owner stops
     writing.
     """
-    result = run_on_fast_loop(run_rehearsal(cluster, name, SHORT))
+    result = run_on_fast_loop(run_rehearsal(cluster, name, SHORT_REHEARSAL))
     assert result.kept, (result.examples, result)
     assert result.commands > 50
     assert len(result.victims) == (len(cluster.plan.nodes) if name == "everything-kill" else 1)
@@ -85,7 +85,7 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
 @pytest.mark.timeout(600)
 def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     """People pay and cancel during a shortened outage, and ledger and provider agree with what they did."""
-    short = replace(SHORT, rate_per_s=60.0, hold_share=0.06)
+    short = replace(SHORT_REHEARSAL, rate_per_s=60.0, hold_share=0.06)
     result = run_on_fast_loop(run_rehearsal(cluster, name, short))
     assert result.kept, (result.examples, result)
     assert result.buyers > 8

@@ -23,9 +23,9 @@ from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET
 from veltrix.lab.rehearsal.shop import PRICE_MINOR, Shop
 
 TIMEOUT_S = 300
-PROMISED_LOSS_S = 60
-ARRIVAL_S = 2
-LEADING_BROKERS = """on_one /opt/veltrix/bin/python <<END
+MAX_DATA_LOSS_S = 60
+PAUSE_BETWEEN_ORDERS_S = 2
+LIST_LEADERS_SCRIPT = """on_one /opt/veltrix/bin/python <<END
 from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient
 from veltrix.adapters.kafka.settings import client
@@ -68,7 +68,7 @@ class Sale:
         async def buy_in_turn():
             while not has_ended.is_set():
                 await self.buy()
-                await asyncio.sleep(ARRIVAL_S)
+                await asyncio.sleep(PAUSE_BETWEEN_ORDERS_S)
 
         async with asyncio.TaskGroup() as buyers:
             for _ in range(at_once):
@@ -142,7 +142,7 @@ async def replace_the_primarys_machine(site, sale):
     """Make the third machine PostgreSQL's primary, then destroy and replace it during the sale."""
 
     async def new_broker_leads():
-        return "3" in (await site.shell(LEADING_BROKERS)).split()
+        return "3" in (await site.shell(LIST_LEADERS_SCRIPT)).split()
 
     members = json.loads(await site.shell("on_one veltrix-host patronictl list --format json"))
     if members[2]["Role"] != "Leader":
@@ -180,7 +180,7 @@ async def lose_data(site, engine):
 async def lose_everything(site, sale):
     """Destroy and recover all machines, and return how many seconds of paid orders were lost."""
     async with sale.while_people_buy(at_once=1):
-        await asyncio.sleep(1.5 * PROMISED_LOSS_S)
+        await asyncio.sleep(1.5 * MAX_DATA_LOSS_S)
     loss_s = time.monotonic()
     await asyncio.to_thread(site.machines.destroy, *NAMES)
     await asyncio.to_thread(site.machines.boot, *NAMES)
@@ -223,5 +223,5 @@ async def test_cluster_from_the_guide_survives_each_loss(directory, engine_tools
 
             lost_s = await lose_everything(site, sale)
             record_property("lost", f"the last {lost_s:.0f} s; {len(sale.orders)} paid orders remain")
-            assert lost_s <= PROMISED_LOSS_S
+            assert lost_s <= MAX_DATA_LOSS_S
             await sale.assert_works()

@@ -24,8 +24,8 @@ from veltrix.adapters.isolation import Processes, processes
 from veltrix.adapters.memory import MemoryIsolation
 from veltrix.ports.isolation import Limit, TaskFailed
 
-WARM = replace(LIMITS, warm_s=3_600)
-PARENT = """
+WARM_LIMITS = replace(LIMITS, warm_s=3_600)
+PARENT_SCRIPT = """
 import asyncio, sys
 from tests.support.conformance import tasks
 from tests.support.conformance.isolation_examples import LIMITS, content
@@ -89,7 +89,7 @@ async def test_task_exits_and_removes_its_files_when_its_parent_is_killed(tmp_pa
     os.mkfifo(pipe)
     environment = os.environ | {"TMPDIR": str(temporary), "PYTHONPATH": str(ROOT)}
     parent = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", PARENT, str(pipe), cwd=ROOT, env=environment
+        sys.executable, "-c", PARENT_SCRIPT, str(pipe), cwd=ROOT, env=environment
     )
     with await asyncio.to_thread(open, pipe, "rb") as opened:
         assert await asyncio.to_thread(opened.read, 4) == b"runs"
@@ -98,7 +98,7 @@ async def test_task_exits_and_removes_its_files_when_its_parent_is_killed(tmp_pa
         assert await asyncio.to_thread(opened.read) == b""
 
 
-async def worker_pid(isolation, limits=WARM, text=b""):
+async def worker_pid(isolation, limits=WARM_LIMITS, text=b""):
     with await isolation.run(tasks.process_id, content(text), limits) as output:
         return int(output.read())
 
@@ -109,8 +109,8 @@ def test_a_warm_worker_is_reused_until_shutdown():
     async def serve():
         isolation = Processes(1)
         worker = await worker_pid(isolation)
-        (await isolation.run(tasks.environment, content(b"unread" * 200_000), WARM)).close()
-        with await isolation.run(tasks.copy, content(b"own"), WARM) as output:
+        (await isolation.run(tasks.environment, content(b"unread" * 200_000), WARM_LIMITS)).close()
+        with await isolation.run(tasks.copy, content(b"own"), WARM_LIMITS) as output:
             assert output.read() == b"own"
         assert not psutil.pid_exists(await worker_pid(isolation, LIMITS))
         assert await worker_pid(isolation) == worker
@@ -120,7 +120,7 @@ def test_a_warm_worker_is_reused_until_shutdown():
 
 
 async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
-    worker = await worker_pid(Processes(1), replace(WARM, warm_s=0.01))
+    worker = await worker_pid(Processes(1), replace(WARM_LIMITS, warm_s=0.01))
     async with asyncio.timeout(30):
         while any(temporary.iterdir()):  # noqa: ASYNC110 - another process ends
             await asyncio.sleep(POLL_S)
@@ -131,7 +131,7 @@ async def test_a_worker_ends_after_a_failure_or_with_files_left():
     isolation = Processes(1)
     worker = await worker_pid(isolation)
     with pytest.raises(TaskFailed):
-        await isolation.run(tasks.fail, content(b""), WARM)
+        await isolation.run(tasks.fail, content(b""), WARM_LIMITS)
     assert not psutil.pid_exists(worker)
     assert not psutil.pid_exists(await worker_pid(isolation, text=b"file"))
 

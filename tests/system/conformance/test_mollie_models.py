@@ -61,7 +61,7 @@ async def test_requests_and_responses_fit_mollies_models(fake_mollie):
 
     faults, seen = set(), set()
     for request, response in await tour(fake_mollie):
-        path = "/".join("id" if number == 1 else step for number, step in enumerate(request.steps))
+        path = "/".join("id" if number == 1 else step for number, step in enumerate(request.path_segments))
         seen.add(operation := f"{request.method} {path}")
         for model, body in zip(OPERATIONS[operation], (request.sent, response), strict=True):
             if model:

@@ -22,7 +22,7 @@ TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean"
 
 
 @pytest.fixture
-def program(engine_tools):
+def stripe_mock_path(engine_tools):
     path = engine_tools.own / "bin/stripe-mock"
     if not path.exists():
         unavailable("Stripe's mock is missing (make engines builds it)")
@@ -30,34 +30,41 @@ def program(engine_tools):
 
 
 @pytest.fixture
-def description(program):
+def stripe_openapi(stripe_mock_path):
     """The OpenAPI description of our version, which is embedded in the program as text."""
-    content = program.read_bytes().decode(errors="replace")
+    content = stripe_mock_path.read_bytes().decode(errors="replace")
     starts = re.finditer(r'\{\n  "components": \{', content)
     documents = (json.JSONDecoder().raw_decode(content, start.start())[0] for start in starts)
     return next(document for document in documents if document["info"]["version"] == VERSION)
 
 
 @pytest.fixture
-def mock(tmp_path, program):
+def stripe_mock_url(tmp_path, stripe_mock_path):
     """The URL of a running stripe-mock, which is stateless and rejects unknown parameters.
 
     Its version in `scripts/engines.sh` must match the API version in `VERSION`: change both together.
     """
     address, https_address = (f"127.0.0.1:{free_port()}" for _ in range(2))  # the default is all interfaces
-    command = [str(program), "-http-addr", address, "-https-addr", https_address, "-strict-version-check"]
+    command = [
+        str(stripe_mock_path),
+        "-http-addr",
+        address,
+        "-https-addr",
+        https_address,
+        "-strict-version-check",
+    ]
     with running(command, tmp_path / "log") as process:
         process.wait_until(lambda: "Listening" in process.log.read_text(), "stripe-mock")
         yield f"http://{address}"
 
 
 @pytest.mark.slow
-async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
+async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_mock_url):
     """The mock's sessions have no currency and are never paid, so the test patches those responses.
 
     Steps of the account check that need state are expected to fail.
     """
-    provider, check, refusals = Stripe(mock), make_check(), set()
+    provider, check, refusals = Stripe(stripe_mock_url), make_check(), set()
     stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
     account, send = stored.credentials, provider._http._transport.send
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
@@ -67,7 +74,7 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
         status, body = await send(*request)
         response = json.loads(body)
         if status != 200:
-            refusals.add((request[1].removeprefix(mock), response["error"]["message"]))
+            refusals.add((request[1].removeprefix(stripe_mock_url), response["error"]["message"]))
         return status, json.dumps(
             response | paid if response.get("object") == "checkout.session" else response
         ).encode()
@@ -123,18 +130,18 @@ def schema_violations(value, schema, schemas, path):
     ]
 
 
-async def test_fake_stripe_responses_match_the_openapi_description(description, tmp_path):
+async def test_fake_stripe_responses_match_the_openapi_description(stripe_openapi, tmp_path):
     provider = await DoubleHarness.stripe(tmp_path)
     exchanges = await tour(provider)
     await provider.close()
-    faults, schemas = set(), description["components"]["schemas"]
+    faults, schemas = set(), stripe_openapi["components"]["schemas"]
     for request, response in exchanges:
         path = next(
             path
-            for path in description["paths"]
+            for path in stripe_openapi["paths"]
             if re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path), request.path)
         )
-        content = description["paths"][path][request.method.lower()]["responses"]["200"]["content"]
+        content = stripe_openapi["paths"][path][request.method.lower()]["responses"]["200"]["content"]
         faults.update(schema_violations(response, content["application/json"]["schema"], schemas, path))
     assert faults == set()
     assert (

@@ -32,7 +32,7 @@ DESCRIBE_FOCUS = """{
 """JavaScript that returns the focused control's name and whether it has a visible outline."""
 WAIT_UNTIL = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
 """JavaScript that polls until the condition substituted for DONE holds."""
-TABS_MAX = 60
+TAB_PRESSES_MAX = 60
 
 
 @pytest.mark.alike
@@ -273,7 +273,7 @@ async def tag_everybody(tab, labels):
 
 async def tab_to(tab, name):
     """Press Tab until the named control has focus, asserting a visible outline at every stop."""
-    for _ in range(TABS_MAX):
+    for _ in range(TAB_PRESSES_MAX):
         await tab.press("Tab")
         focused, has_outline = json.loads(await tab.run(DESCRIBE_FOCUS))
         assert has_outline, f"{focused}, on the way to {name}"

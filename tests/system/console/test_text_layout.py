@@ -26,7 +26,7 @@ async def sign_in(tab, platform, link):
     return member
 
 
-async def damaged_pages(tab, url, paths, languages):
+async def find_layout_faults(tab, url, paths, languages):
     """Return the overlapping or cut-off texts by path and language."""
     damaged = {}
     for path in paths:
@@ -78,8 +78,8 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
             *(f"/console/events/{parents_evening['id']}/slots{page}" for page in ("", "/rows/subject-1")),
             *(f"/console/series/{tours['series']}{page}" for page in ("", "/attendees", "/door")),
         ]
-        damaged = await damaged_pages(tab, url, public_paths, LANGUAGES)
-        assert damaged | await damaged_pages(tab, url, console_paths, CONSOLE_LANGUAGES) == {}
+        damaged = await find_layout_faults(tab, url, public_paths, LANGUAGES)
+        assert damaged | await find_layout_faults(tab, url, console_paths, CONSOLE_LANGUAGES) == {}
         assert tab.errors == []
 
 

@@ -85,7 +85,7 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
                     await asyncio.sleep(0.1)
 
 
-class Recorder:
+class RecordingApp:
     """An application that notes the forwarded addresses and the body's size of the last request."""
 
     hops, size = (), 0
@@ -101,7 +101,7 @@ class Recorder:
 
 async def test_the_address_that_a_cdn_forwards_reaches_veltrix(proxy):
     """The last hop is always the proxy's own peer, so that `http.trusted_proxies` decides."""
-    (url, backend), app = proxy, Recorder()
+    (url, backend), app = proxy, RecordingApp()
     transport = httpx.AsyncHTTPTransport(local_address="127.0.0.2")
     async with served_app(app, backend), httpx.AsyncClient(transport=transport) as cdn:
         await cdn.post(url)
@@ -112,7 +112,7 @@ async def test_the_address_that_a_cdn_forwards_reaches_veltrix(proxy):
 
 async def test_bodies_are_streamed_and_limited(proxy):
     """The largest upload passes, and its beginning arrives before its end is sent."""
-    (url, backend), app = proxy, Recorder()
+    (url, backend), app = proxy, RecordingApp()
     largest_mib = max(limits.IMPORT_MAX_BYTES, limits.IMAGE_MAX_BYTES) // MIB
 
     async def body(mib):

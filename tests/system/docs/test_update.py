@@ -1,7 +1,7 @@
 """Updates the previous release to this version and rolls it back, with the manual's commands.
 
 The same requests are sent before the update, after it and after the rollback. The responses must be equal,
-except for the differences that a `Corrected` entry allows and explains.
+except for the differences that a `ExpectedChange` entry allows and explains.
 """
 
 import io
@@ -18,7 +18,13 @@ from tests.support.docs.server.commands import commands
 from tests.support.docs.server.machine import build_wheel, needs_root, run_as_root
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
-from tests.support.released.stored import PREVIOUS_RELEASE, Corrected, RequestKey, differences, unexplained
+from tests.support.released.stored import (
+    PREVIOUS_RELEASE,
+    ExpectedChange,
+    RequestKey,
+    differences,
+    unexplained,
+)
 from veltrix import __version__
 
 PREVIOUS = PREVIOUS_RELEASE.folder.name
@@ -34,11 +40,15 @@ test_beacon_key = "{PREVIOUS_RELEASE.beacon_key("embedded")}"
 stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
 """
 EXPECTED_UPDATE_CHANGES = [
-    Corrected("the seat has its own line, without a separator", r".*/tickets\.pdf", before="·", today=None),
+    ExpectedChange(
+        "the seat has its own line, without a separator", r".*/tickets\.pdf", before="·", today=None
+    ),
 ]
 EXPECTED_RESTORE_CHANGES = [
-    Corrected("organizers check what a restore may have lost", r".*/restore-tasks"),
-    Corrected("open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True),
+    ExpectedChange("organizers check what a restore may have lost", r".*/restore-tasks"),
+    ExpectedChange(
+        "open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True
+    ),
 ]
 
 

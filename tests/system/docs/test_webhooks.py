@@ -32,7 +32,7 @@ async def platform(tmp_path):
 
 
 @pytest.fixture
-async def hook(tmp_path):
+async def sample_receiver(tmp_path):
     """The URL and the standard output of the page's sample receiver."""
     (tmp_path / "receiver.py").write_text(code("receiver.py"), encoding="utf-8")
     with socket.socket() as free:
@@ -47,9 +47,11 @@ async def hook(tmp_path):
     await process.wait()
 
 
-async def test_webhook_examples_work_and_the_sample_receiver_verifies_both_pings(platform, hook, tmp_path):
+async def test_webhook_examples_work_and_the_sample_receiver_verifies_both_pings(
+    platform, sample_receiver, tmp_path
+):
     """Webhooks for changes from just before the endpoint was created may arrive too."""
-    url, printed = hook
+    url, printed = sample_receiver
     await follow(PAGE, platform, tmp_path, HOOK=url)
     verified = b""
     async with asyncio.timeout(30):

@@ -18,7 +18,7 @@ EVENT = {
     "categories": [{"key": "seat", "title": "Seat", "price": {"amount_minor": 2500}}],
     "payment": {"online": {}, "at_door": True},
 }
-FILL_IN = """for (const [id, value] of [["name", "Ada Lovelace"], ["email", "ada@example.org"]])
+FILL_IN_CONTACT = """for (const [id, value] of [["name", "Ada Lovelace"], ["email", "ada@example.org"]])
   document.getElementById(id).value = value;"""
 
 
@@ -42,7 +42,7 @@ async def test_buyer_gets_a_ticket_after_abandoning_payment_and_a_declined_card(
             await tab.emulate(width=390, dark=False, language=language)
             await tab.open(f"{shared_platform.url}/e/{event}")
             await tab.follow(labels["continue"])
-            await tab.run(FILL_IN)
+            await tab.run(FILL_IN_CONTACT)
             await tab.follow(labels["buy"])
             await wait_for_page(tab, "/practice-payments/")
             await assert_shows(labels["practice_note"])

@@ -1,7 +1,7 @@
 """Tests that a draw (a ticket lottery) survives kill -9 of a real server.
 
 A draw takes its random value from a future round of drand, a public randomness beacon, which is faked here.
-The `dying_draw` settings make the server kill itself partway through the draw.
+The `kill_during_draw_environment` settings make the server kill itself partway through the draw.
 """
 
 from __future__ import annotations
@@ -14,7 +14,13 @@ from contextlib import closing
 from pathlib import Path
 
 from tests.support.drand import Fault, drand_double
-from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entrants, dying_draw
+from tests.support.e2e.draws import (
+    ENTRANTS,
+    EVENT_CHANGES,
+    SHORT_LEASES,
+    Entrants,
+    kill_during_draw_environment,
+)
 from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess, wrong_clock
 
 AHEAD_S = 40
@@ -42,7 +48,9 @@ async def test_killed_draw_resumes_and_matches_its_proof(tmp_path: Path):
             await platform.kill()
 
             (tmp_path / "offset").write_text(str(AHEAD_S), encoding="ascii")
-            platform.settings |= wrong_clock(tmp_path / "offset") | dying_draw(tmp_path / "dying")
+            platform.settings |= wrong_clock(tmp_path / "offset") | kill_during_draw_environment(
+                tmp_path / "dying"
+            )
             platform.settings["VELTRIX_HTTP_PROCESSES"] = "0"
             await platform.start()
             drand.late_ms = 0

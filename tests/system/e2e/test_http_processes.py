@@ -16,15 +16,15 @@ from tests.support.e2e.running import ServerProcess, key_of, person, until
 from veltrix.domain import limits
 
 PEOPLE = 40
-STREAMS = 12
+STREAMS_MAX = 12
 SETTINGS = {
     "VELTRIX_HTTP_PROCESSES": "2",
     "VELTRIX_HTTP_RATE_PER_ADDRESS": "1",
     "VELTRIX_HTTP_RATE_BURST": "200",
-    "VELTRIX_HTTP_STREAMS_MAX": str(STREAMS),
+    "VELTRIX_HTTP_STREAMS_MAX": str(STREAMS_MAX),
 }
-REGISTERED = 'veltrix_commands_accepted_total{kind="register"}'
-PLANNED = 'veltrix_notices_planned_total{kind="confirmed"}'
+REGISTRATIONS_METRIC = 'veltrix_commands_accepted_total{kind="register"}'
+QUEUED_MAILS_METRIC = 'veltrix_notices_planned_total{kind="confirmed"}'
 
 
 @pytest.mark.parametrize("platform", [SETTINGS], indirect=True, ids=["two"])
@@ -65,15 +65,15 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
     await until(lambda: len(platform.mails()) == PEOPLE, "the mails, from another process")
     async with asyncio.timeout(90):
         await asyncio.gather(*streams)
-        opened = await _streams_opened(platform, event, STREAMS + 1)
-        while opened < STREAMS // 2:
+        opened = await _streams_opened(platform, event, STREAMS_MAX + 1)
+        while opened < STREAMS_MAX // 2:
             # A process frees a closed stream at its next heartbeat. Meanwhile the rate limit recovers too.
             await asyncio.sleep(limits.STREAM_HEARTBEAT_S + 1)
-            opened = await _streams_opened(platform, event, STREAMS + 1)
-    assert opened <= STREAMS
+            opened = await _streams_opened(platform, event, STREAMS_MAX + 1)
+    assert opened <= STREAMS_MAX
 
-    assert await _metric(platform, REGISTERED) == PEOPLE
-    assert await _metric(platform, PLANNED) == PEOPLE
+    assert await _metric(platform, REGISTRATIONS_METRIC) == PEOPLE
+    assert await _metric(platform, QUEUED_MAILS_METRIC) == PEOPLE
     [mail] = platform.mails("person1@")
     async with platform.organizer(key) as http:  # an erasure searches the log for the person's records
         erased = await http.post(
@@ -87,7 +87,7 @@ async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_kil
         lambda: not first.is_running() and len(platform.children("http")) == 2,
         "another HTTP process",
     )
-    assert await _metric(platform, REGISTERED) == PEOPLE, "a counter fell"
+    assert await _metric(platform, REGISTRATIONS_METRIC) == PEOPLE, "a counter fell"
 
     statuses = await asyncio.gather(*map(register, range(PEOPLE, 300)))
     assert 429 in statuses

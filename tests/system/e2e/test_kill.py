@@ -30,24 +30,24 @@ class Crowd:
         self.platform = platform
         self.event = event
         self.random = random.Random(seed)
-        self.next = 0
+        self.next_number = 0
         self.acknowledged: dict[int, dict[str, Any]] = {}
-        self.answers: dict[int, dict[str, Any]] = {}
-        self.up = asyncio.Event()
+        self.decisions: dict[int, dict[str, Any]] = {}
+        self.server_up = asyncio.Event()
         self.stop = asyncio.Event()
 
     async def wait_for_decisions(self, count: int) -> None:
-        await until(lambda: len(self.answers) >= count, f"{count} answers")
+        await until(lambda: len(self.decisions) >= count, f"{count} answers")
 
     async def run_client(self) -> None:
         """Register people one at a time until stopped, always finishing the current person."""
         while not self.stop.is_set():
-            number, self.next = self.next, self.next + 1
+            number, self.next_number = self.next_number, self.next_number + 1
             await self._register_until_decided(number)
 
     async def _register_until_decided(self, number: int) -> None:
-        while number not in self.answers:
-            await self.up.wait()
+        while number not in self.decisions:
+            await self.server_up.wait()
             wait = self.random.choice(["wait=10", "respond-async"])
             if number in self.acknowledged:
                 wait = "wait=10"
@@ -65,7 +65,7 @@ class Crowd:
             if response.status_code == 202:
                 self.acknowledged.setdefault(number, response.json())
             elif response.status_code != 503:
-                self.answers[number] = response.json()
+                self.decisions[number] = response.json()
 
 
 @pytest.mark.alike
@@ -84,19 +84,19 @@ async def test_acknowledged_commands_survive_kill_9(platform: ServerProcess) -> 
     key = await platform.key()
     event = await platform.open_event(key)
     crowd = Crowd(platform, event, seed)
-    crowd.up.set()
+    crowd.server_up.set()
     clients = [asyncio.create_task(crowd.run_client()) for _ in range(CLIENTS)]
     for _ in range(ROUNDS):
-        target = len(crowd.answers) + rng.randrange(1, 80)
+        target = len(crowd.decisions) + rng.randrange(1, 80)
         await crowd.wait_for_decisions(target)
         await asyncio.sleep(rng.random() * 0.02)
         if platform.settings[HTTP_PROCESSES] != "0" and rng.random() < 0.5:
             rng.choice(platform.children()).kill()
             continue
-        crowd.up.clear()
+        crowd.server_up.clear()
         await platform.kill()
         await platform.start()
-        crowd.up.set()
+        crowd.server_up.set()
     crowd.stop.set()
     await asyncio.gather(*clients)
 
@@ -105,7 +105,7 @@ async def test_acknowledged_commands_survive_kill_9(platform: ServerProcess) -> 
     assert len(by_id) == len(rows)
     emails = [row["contact"]["email"] for row in rows]
     assert len(set(emails)) == len(emails), "somebody was registered twice"
-    for number, response in crowd.answers.items():
+    for number, response in crowd.decisions.items():
         if "registration" in response:
             row = by_id[response["registration"]["id"]]
             assert row["contact"]["email"] == f"person{number}@example.org"

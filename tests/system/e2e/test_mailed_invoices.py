@@ -1,14 +1,14 @@
 """Tests that a real server attaches invoices to order mails, without delaying mails that have no invoice.
 
-A ticket of the `TAXED` event costs €119. The tests share one server, so each uses its own person numbers,
-such as 4712 for person4712@example.org.
+A ticket of the `TAXED_EVENT` event costs €119. The tests share one server, so each uses its own person
+numbers, such as 4712 for person4712@example.org.
 """
 
 import email
 import email.policy
 
 from tests.support.e2e.running import ServerProcess, key_of, person, until
-from tests.support.invoices.business import BANK, SELLER, TAXED, post_payment, text_of_pdf
+from tests.support.invoices.business import BANK, SELLER, TAXED_EVENT, post_payment, text_of_pdf
 from veltrix.texts import as_message_template, texts
 
 CUSTOM_TEMPLATE = {"subject": "Your place", "text": "Hello {{ name }}, your place: {{ link }}"}
@@ -43,7 +43,7 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)
         assert (await organizer.put("/v1/templates/confirmed/en", json=CUSTOM_TEMPLATE)).status_code == 200
-        event = await shared_platform.open_event(key, **(TAXED | {"payment": {"transfer": BANK}}))
+        event = await shared_platform.open_event(key, **(TAXED_EVENT | {"payment": {"transfer": BANK}}))
         page = (await http.get(f"/e/{event}?lang=en&step=details")).text
         assert "I need an invoice" in page
         form = {
@@ -71,7 +71,7 @@ async def test_mails_without_an_invoice_do_not_wait(shared_platform: ServerProce
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)
-        event = await shared_platform.open_event(key, **TAXED)
+        event = await shared_platform.open_event(key, **TAXED_EVENT)
         for number in range(900, 911):
             body = person(number) | ({} if number == 910 else {"invoice": {}})
             response = await http.post(
@@ -90,7 +90,7 @@ async def test_mails_after_an_invoice_correction_attach_cancellation_and_replace
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
-        event = await shared_platform.open_event(key, **TAXED)
+        event = await shared_platform.open_event(key, **TAXED_EVENT)
         body = person(4712) | {"invoice": {}}
         created = await organizer.post(
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(4712)}
@@ -117,7 +117,7 @@ async def test_mails_ask_for_a_missing_address_and_confirm_that_the_invoice_is_p
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
-        event = await shared_platform.open_event(key, **(TAXED | {"payment": {"transfer": BANK}}))
+        event = await shared_platform.open_event(key, **(TAXED_EVENT | {"payment": {"transfer": BANK}}))
         body = person(4714) | {"invoice": {}, "seats": [{"category": "std"}] * 2}
         created = await organizer.post(
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(4714)}
@@ -145,7 +145,7 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
         terms = {"at_door": True, "transfer": BANK}
-        event = await shared_platform.open_event(key, **(TAXED | {"payment": terms}))
+        event = await shared_platform.open_event(key, **(TAXED_EVENT | {"payment": terms}))
         ids = []
         for number, method in ((4716, "at_door"), (4717, "transfer")):
             created = await organizer.post(

@@ -13,7 +13,7 @@ import pytest
 from tests.support.e2e.running import ServerProcess, key_of, person
 from tests.support.engines import answers_http, free_port, running, unavailable
 from tests.support.observability.prometheus_server import prometheus, until
-from tests.support.observability.troubles import WITHIN_S, FaultInjectingShop, FaultyStripe
+from tests.support.observability.troubles import ALERT_TIMEOUT_S, FaultInjectingShop, FaultyStripe
 from veltrix.observability.prometheus import Target
 
 
@@ -83,12 +83,12 @@ async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic,
             ("Prometheus", lambda: monitoring.query('ALERTS{alertstate="firing", kind="payments"}')),
             ("ntfy", lambda: "Stripe refuses the API key of acme" in next(pushed)),
         ):
-            until(has_fired, lambda name=name: name, timeout_s=began_s + WITHIN_S - time.monotonic())
+            until(has_fired, lambda name=name: name, timeout_s=began_s + ALERT_TIMEOUT_S - time.monotonic())
             print(name, round(time.monotonic() - began_s))  # noqa: T201 - for docs/operators/monitoring.md
 
     with (
         closing(FaultyStripe(prompt=True)) as stripe,
-        httpx.stream("GET", f"{topic}/json", timeout=WITHIN_S, trust_env=False) as subscriber,
+        httpx.stream("GET", f"{topic}/json", timeout=ALERT_TIMEOUT_S, trust_env=False) as subscriber,
     ):
         pushed = subscriber.iter_lines()
         platform.settings = {

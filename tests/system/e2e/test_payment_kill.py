@@ -1,7 +1,7 @@
 """Tests that a payment and its refund are neither lost nor repeated when the server is killed at any step.
 
-The payment providers are fakes. `Buyer.die_at` arranges a kill -9 of the server at a request to the provider,
-and `Buyer.deaths` counts those kills.
+The payment providers are fakes. `Buyer.kill_server_at` arranges a kill -9 of the server at a request to the
+provider, and `Buyer.deaths` counts those kills.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from tests.payment_doubles import mollie, stripe
 from tests.support.e2e.buyers import CREATE_REFUND, CREATE_SESSION, GET_SESSION, REFUND_MINOR, Buyer
 from tests.support.e2e.running import ServerProcess, person
 
-MOMENTS = [
+KILL_POINTS = [
     (CREATE_SESSION, "before", 0.0),
     (CREATE_SESSION, "after", 0.0),
     (CREATE_SESSION, "after", 0.02),
@@ -42,10 +42,10 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -
     account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": fake_provider.signing_secret}
     await buyer.request("PUT", "/v1/payment-account", account)
     event = await platform.open_event(await platform.key(), payment={"online": {}})
-    for number, kill_point in enumerate(MOMENTS, start=1):
+    for number, kill_point in enumerate(KILL_POINTS, start=1):
         fake_provider.notices.clear()
         buyer.sent.clear()
-        buyer.die_at(*kill_point)
+        buyer.kill_server_at(*kill_point)
         payment = await buyer.buy(event, number)
         # The refund may be done before a delayed kill.
         await buyer.until(f"/v1/events/{event}", lambda _, deaths=number: buyer.deaths >= deaths)
@@ -59,7 +59,7 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -
             (checkout.state, checkout.refunded) for checkout in checkouts if checkout.state != "open"
         ] == [("complete", REFUND_MINOR)]
     rows = await platform.export(await platform.key(), event)
-    assert [row["status"] for row in rows] == ["confirmed"] * len(MOMENTS)
+    assert [row["status"] for row in rows] == ["confirmed"] * len(KILL_POINTS)
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
     fake_provider.close()
@@ -80,7 +80,7 @@ async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platfo
         event = await platform.open_event(key, payment={"online": {}})
         order = await buyer.request("POST", f"/v1/events/{event}/registrations", person(1), 1)
         path = f"/v1/registrations/{order['registration']['id']}"
-        buyer.die_at(("POST", "payments"), "after", 0.0)
+        buyer.kill_server_at(("POST", "payments"), "after", 0.0)
         payment = await buyer.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
         checkout = fake_provider.payments[payment["url"].rpartition("/")[2]]
         assert fake_provider.pay(checkout.id)

@@ -82,9 +82,9 @@ def spans_by_name(spans: Sequence[ReceivedSpan], trace_id: str) -> dict[str, lis
 
 CLOCK_TOLERANCE_NS = 1_000_000
 """Each process aligns its span clock with the wall clock once, to within a millisecond."""
-REQUEST = "POST /v1/events/{event}/registrations"
+REQUEST_SPAN = "POST /v1/events/{event}/registrations"
 SPAN_NAMES = {
-    REQUEST,
+    REQUEST_SPAN,
     "append",
     "wait for the decision",
     "process",
@@ -111,14 +111,16 @@ async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
     tree = spans_by_name(spans, trace_id)
     assert tree.keys() == SPAN_NAMES
     assert {name: len(group) for name, group in tree.items()} == dict.fromkeys(SPAN_NAMES, 1)
-    [root] = tree[REQUEST]
+    [root] = tree[REQUEST_SPAN]
     assert root.parent_id == ""
     by_id = {group[0].span_id: group[0] for group in tree.values()}
     for span in by_id.values():
         assert span is root or span.parent_id in by_id, f"{span.name} has no parent in the trace"
         assert span.start_ns <= span.end_ns
         assert root.start_ns <= span.start_ns
-    starts = [tree[name][0].start_ns for name in (REQUEST, "append", "process", "publish", "send notice")]
+    starts = [
+        tree[name][0].start_ns for name in (REQUEST_SPAN, "append", "process", "publish", "send notice")
+    ]
     assert all(later > earlier - CLOCK_TOLERANCE_NS for earlier, later in pairwise(starts)), starts
     [sent], [process] = tree["send notice"], tree["process"]
     assert sent.attributes["veltrix.outcome"] == "accepted"
@@ -143,12 +145,14 @@ async def test_valid_traceparent_is_continued_and_invalid_ones_start_a_new_trace
     spans = await asyncio.to_thread(
         collector.until,
         lambda spans: all(
-            spans_by_name(spans, trace_id).keys() >= {REQUEST, "send notice"}
+            spans_by_name(spans, trace_id).keys() >= {REQUEST_SPAN, "send notice"}
             for trace_id in [CALLER_TRACE_ID, *new_traces]
         ),
     )
-    assert [span.parent_id for span in spans_by_name(spans, CALLER_TRACE_ID)[REQUEST]] == [CALLER_SPAN_ID]
-    assert all(spans_by_name(spans, trace_id)[REQUEST][0].parent_id == "" for trace_id in new_traces)
+    assert [span.parent_id for span in spans_by_name(spans, CALLER_TRACE_ID)[REQUEST_SPAN]] == [
+        CALLER_SPAN_ID
+    ]
+    assert all(spans_by_name(spans, trace_id)[REQUEST_SPAN][0].parent_id == "" for trace_id in new_traces)
 
 
 async def test_callers_sampled_flag_counts_only_when_callers_are_trusted(

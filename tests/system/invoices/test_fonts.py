@@ -10,10 +10,10 @@ from msgspec import structs
 
 from tests.support.engines import unavailable
 from tests.support.invoices.business import text_of_pdf
-from tests.support.invoices.random_invoices import NAMES, SELLER, any_invoice
+from tests.support.invoices.random_invoices import NAMES_BY_SCRIPT, SELLER, any_invoice
 from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 from veltrix.invoices.pdf import render_pdf, template
 from veltrix.printing.typesetting import FONTS, font_folders, typst_compiler
 
@@ -23,20 +23,21 @@ def render_invoice(buyer, *, fonts=True):
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
     compiler = typst_compiler() if fonts else typst.Compiler(font_paths=[FONTS], ignore_system_fonts=True)
-    return render_pdf(compiler, template(), branding_template_data(), sheet_of(invoice, texts))
+    return render_pdf(compiler, template(), branding_template_data(), render_input_of(invoice, texts))
 
 
-@pytest.mark.parametrize("script", NAMES)
+@pytest.mark.parametrize("script", NAMES_BY_SCRIPT)
 def test_a_name_in_any_script_can_be_read(script):
     """This test needs the fonts that docs/operators/index.md and the container image install."""
     families = " ".join(typst.Fonts().families())
     if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
         unavailable("Asian scripts: fonts are missing (apt-get install fonts-noto-core fonts-wqy-microhei)")
-    assert NAMES[script] in text_of_pdf(render_invoice(NAMES[script]))
+    assert NAMES_BY_SCRIPT[script] in text_of_pdf(render_invoice(NAMES_BY_SCRIPT[script]))
 
 
 @pytest.mark.parametrize(
-    "name", ["Ada 👨‍👩‍👧 🎉", "Bo \ue000 {x}", *NAMES.values(), "".join(map(chr, range(0x4E00, 0x4E60)))]
+    "name",
+    ["Ada 👨‍👩‍👧 🎉", "Bo \ue000 {x}", *NAMES_BY_SCRIPT.values(), "".join(map(chr, range(0x4E00, 0x4E60)))],
 )
 def test_invoice_renders_any_character_without_system_fonts(name):
     pdf = render_invoice(name, fonts=False)

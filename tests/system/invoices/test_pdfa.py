@@ -11,12 +11,12 @@ from msgspec import structs
 
 from tests.support.engines import unavailable
 from tests.support.invoices.maven import jars_of
-from tests.support.invoices.random_invoices import NAMES, any_invoice
+from tests.support.invoices.random_invoices import NAMES_BY_SCRIPT, any_invoice
 from tests.support.paths import SUPPORT
 from veltrix.formatting.formats import STANDARD_LANGUAGES
 from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty
-from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.layout import render_input_of
 from veltrix.invoices.pdf import render_pdf, template
 
 VERAPDF_DIR = SUPPORT / "invoices" / "verapdf"
@@ -40,9 +40,9 @@ def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
     for language in STANDARD_LANGUAGES:
         for _ in range(INVOICES_PER_LANGUAGE):
             invoice, texts = any_invoice(random)
-            name = f"{random.choice([*NAMES.values()])} 🎉"
+            name = f"{random.choice([*NAMES_BY_SCRIPT.values()])} 🎉"
             texts = structs.replace(texts, buyer=InvoiceParty(name, city="Wien", country="AT"))
-            sheet = sheet_of(replace(invoice, language=language), texts)
+            sheet = render_input_of(replace(invoice, language=language), texts)
             files.append(tmp_path / f"{language}-{len(files)}.pdf")
             files[-1].write_bytes(render_pdf(compiler, template(), branding_template_data(), sheet))
     corrupted = tmp_path / "wrong.pdf"

@@ -27,7 +27,7 @@ from tests.support.invoices.random_invoices import any_invoice
 from tests.support.paths import SUPPORT
 from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty, Profile
-from veltrix.invoices.layout import electronic_of, sheet_of
+from veltrix.invoices.layout import electronic_of, render_input_of
 from veltrix.invoices.pdf import render_pdf, template
 
 STYLESHEET = "external/schematron/3.0.2/XRechnung-CII-validation.xslt"
@@ -74,7 +74,7 @@ def test_pdf_embeds_the_xml_with_the_xrechnung_file_name_and_level():
         typst.Compiler(),
         template(),
         branding_template_data(),
-        sheet_of(replace(invoice, language="en"), texts),
+        render_input_of(replace(invoice, language="en"), texts),
     )
     assert pypdfium2.PdfDocument(pdf).get_attachment(0).get_name() == "xrechnung.xml"
     assert b"<fx:DocumentFileName>xrechnung.xml<" in pdf

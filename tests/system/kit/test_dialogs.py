@@ -7,17 +7,17 @@ import pytest
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 
-DIALOG = "document.querySelector('dialog[open]')?.innerText ?? ''"
-FOCUSED = (
+DIALOG_TEXT = "document.querySelector('dialog[open]')?.innerText ?? ''"
+FOCUSED_NAME = (
     "document.activeElement.name || document.activeElement.innerText || document.activeElement.ariaLabel"
 )
-MAIN = "document.querySelector('main').innerText"
-NAME = "document.querySelector('[name=name]').value"
+MAIN_TEXT = "document.querySelector('main').innerText"
+NAME_FIELD_VALUE = "document.querySelector('[name=name]').value"
 GRACE = {"Name": "Grace Hopper", "E-mail address": "grace@example.org"}
 
 
 @pytest.fixture
-async def team(tmp_path):
+async def team_page(tmp_path):
     """A tab in which an owner has opened the team's page, and the site's address."""
     with browser(tmp_path) as tab:
         async with served_console() as (_, url, link):
@@ -29,20 +29,20 @@ async def team(tmp_path):
 
 
 @pytest.mark.parametrize(("width", "dark"), [(1280, False), (320, True)])
-async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, width, dark):
+async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team_page, width, dark):
     """The focus goes to the error and returns to the opener, and a redirect ends in a toast."""
-    tab, _ = team
+    tab, _ = team_page
     await tab.emulate(width=width, dark=dark, language="en")
     await tab.open_dialog("Invite member")
     await check_page(tab)
     await tab.press("Escape")
     await tab.until("!document.querySelector('dialog')")
-    assert await tab.run(FOCUSED) == "Invite member"
+    assert await tab.run(FOCUSED_NAME) == "Invite member"
 
     await tab.open_dialog("Invite member")
     await tab.fill(GRACE | {"E-mail address": "grace@example"})
     await tab.open_dialog("Invite")
-    assert (await tab.run(FOCUSED), await tab.run(NAME)) == ("email", "Grace Hopper")
+    assert (await tab.run(FOCUSED_NAME), await tab.run(NAME_FIELD_VALUE)) == ("email", "Grace Hopper")
     assert await tab.violations() == []
     tab.errors.clear()  # the browser reports the status 4xx
     await tab.fill(GRACE)
@@ -50,19 +50,19 @@ async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, 
         "{ const form = document.querySelector('dialog form'); form.requestSubmit(); form.requestSubmit(); }"
     )
     await tab.until("!document.querySelector('[aria-busy]')")
-    assert "can sign in with this link" in await tab.run(DIALOG)
+    assert "can sign in with this link" in await tab.run(DIALOG_TEXT)
     await tab.follow("Close")
 
     await tab.run("document.querySelector('[popovertarget=member-2]').focus()")
     await tab.press("Enter")
     await tab.press("ArrowDown")
-    assert await tab.run(FOCUSED) == "Change"
+    assert await tab.run(FOCUSED_NAME) == "Change"
     await check_page(tab)
     await tab.open_dialog("Remove from team")
-    assert "Remove Grace Hopper from the team?" in await tab.run(DIALOG)
+    assert "Remove Grace Hopper from the team?" in await tab.run(DIALOG_TEXT)
     await tab.click("Go back")
     await tab.until("!document.querySelector('dialog')")
-    assert await tab.run(FOCUSED) == "More: Grace Hopper"
+    assert await tab.run(FOCUSED_NAME) == "More: Grace Hopper"
     await tab.click("Grace Hopper")  # the row
     await tab.until("document.querySelector('dialog[open]')")
     await tab.follow("Save")
@@ -71,27 +71,27 @@ async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, 
     await check_page(tab)
 
 
-async def test_dialog_keeps_typed_values_when_offline_or_signed_out(team):
-    tab, url = team
+async def test_dialog_keeps_typed_values_when_offline_or_signed_out(team_page):
+    tab, url = team_page
     await tab.open_dialog("Invite member")
     await tab.fill(GRACE)
     await tab.offline(True)
     await tab.open_dialog("Invite")
-    assert "Check your connection" in await tab.run(DIALOG)
-    assert await tab.run(NAME) == "Grace Hopper"
+    assert "Check your connection" in await tab.run(DIALOG_TEXT)
+    assert await tab.run(NAME_FIELD_VALUE) == "Grace Hopper"
     await tab.offline(False)
     await tab.run(f"fetch('{url}/console/sign-out', {{ method: 'POST', body: new URLSearchParams() }})")
     await tab.open_dialog("Invite")
-    assert "You are signed out" in await tab.run(DIALOG)
-    assert await tab.run(NAME) == "Grace Hopper"
+    assert "You are signed out" in await tab.run(DIALOG_TEXT)
+    assert await tab.run(NAME_FIELD_VALUE) == "Grace Hopper"
     await tab.click("Close")
     await tab.until("!document.querySelector('dialog')")
     await tab.follow("Invite member")
     assert await tab.run("location.pathname") == "/console/sign-in"
 
 
-async def test_without_scripts_a_dialog_is_a_page(team):
-    tab, url = team
+async def test_without_scripts_a_dialog_is_a_page(team_page):
+    tab, url = team_page
     await tab.open(f"{url}/console/team/new")
     await check_page(tab)
     await tab.allow_scripts(False)
@@ -104,8 +104,8 @@ async def test_without_scripts_a_dialog_is_a_page(team):
     await tab.run("document.querySelector('[popovertarget=member-2]').click()")
     await tab.follow("Remove from team")
     await tab.follow("Remove")
-    assert "The member was removed" in await tab.run(MAIN)
-    assert "Grace" not in await tab.run(MAIN)
+    assert "The member was removed" in await tab.run(MAIN_TEXT)
+    assert "Grace" not in await tab.run(MAIN_TEXT)
 
 
 WITHOUT_POPOVERS = """
@@ -115,9 +115,9 @@ addEventListener("DOMContentLoaded", () => {
 });"""
 
 
-async def test_menus_open_and_close_without_popovers(team):
+async def test_menus_open_and_close_without_popovers(team_page):
     """iOS 16 has no Popover API."""
-    tab, url = team
+    tab, url = team_page
     visible_menus = "[...document.querySelectorAll('.menu')].filter((menu) => menu.checkVisibility()).length"
     await tab.run_on_new_pages(WITHOUT_POPOVERS)
     await tab.emulate(width=320, dark=False, language="en")

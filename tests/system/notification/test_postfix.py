@@ -90,6 +90,9 @@ async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mai
             "left": "returned",
             "full": "",
         }.items():
-            assert await platform.service.base.mail_reach.mail_trouble("acme", f"{name}@{DOMAIN}") == trouble
+            assert (
+                await platform.service.base.deliverability.delivery_problem("acme", f"{name}@{DOMAIN}")
+                == trouble
+            )
         assert await harness.status() == {"state": "working", "waiting": 0}
     assert [b"Message-ID: <replaced@" in mail for mail in host.unread(mailbox)] == [True] * 4

@@ -4,7 +4,7 @@ Ada buys two tickets of €25, and the event's refund terms give back half of th
 """
 
 from tests.support.browser import browser
-from tests.support.payments.refunds import STEPS, buy_online, cancel_as_attendee
+from tests.support.payments.refunds import HALF_REFUND_TERMS, buy_online, cancel_as_attendee
 from tests.support.payments.shop import (
     online_shop,
 )
@@ -12,7 +12,7 @@ from tests.support.serving import served
 
 
 async def test_amounts_do_not_wrap_on_a_narrow_phone(tmp_path):
-    async with online_shop(**STEPS) as (platform, provider, event), served(platform) as url:
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event), served(platform) as url:
         _, link, _ = await buy_online(platform, provider, event, "Ada", 2)
         await cancel_as_attendee(platform, link, seat=2)
         with browser(tmp_path) as tab:
@@ -34,7 +34,7 @@ async def test_return_dialog_shows_the_refund_for_the_selected_tickets(tmp_path)
     dialog_text = "document.querySelector('dialog').innerText"
     is_above = """[...document.querySelectorAll("dialog .outcome")].filter((outcome) => outcome.offsetParent)
       .map((outcome) => outcome.offsetTop < document.querySelector("dialog .choice").offsetTop)"""
-    async with online_shop(**STEPS) as (platform, provider, event), served(platform) as url:
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event), served(platform) as url:
         _, link, _ = await buy_online(platform, provider, event, "Ada", 2)
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=True, language="en")

@@ -1,8 +1,8 @@
 """Tests that the working tree behaves like the last release.
 
 `play` runs the same stories (scripted scenarios, and random ones by seed) against two checkouts. Every
-difference must match a `Corrected` entry, which has a reason, patterns for the step and the field, and the
-old and new value. The environment variable STORIES selects stories by a regular expression.
+difference must match an `ExpectedChange` entry, which has a reason, patterns for the step and the field, and
+the old and new value. The environment variable STORIES selects stories by a regular expression.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tests.support.released.rules_replay import (
     recorded_versions,
 )
 from tests.support.released.rules_sources import simulated_logs
-from tests.support.released.stored import Corrected
+from tests.support.released.stored import ExpectedChange
 from tests.support.released.write_rules import recorded_log
 from veltrix import __version__
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
@@ -33,21 +33,25 @@ from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
 pytestmark = pytest.mark.timeout(900)
 SEEDS, SEEDS_IN_FULL = (0, 1, 2, 9), 24
 UNRECORDED_SEED = 5_000
-REPLAY = """
+REPLAY_SCRIPT = """
 import pathlib, sys
 from tests.support.released.rules_replay import first_difference, read_recording
 sys.exit(next(filter(None, map(first_difference, read_recording(pathlib.Path(sys.argv[1])).logs)), 0))
 """
 BREAKS_OF_0_8_0 = [
-    Corrected("the sixth order without a key", r"one address: POST .*/registrations #8", "status", 201, 409),
-    Corrected("a restore", r"commands: veltrix restore --from backup .*", "exit_code", 0, 1),
-    Corrected("an old invoice", r"corrected invoice: POST .*", r".*\.total_minor", 8000, 4000),
-    Corrected("the column Paid", r"member list: GET .*/registrations #1", r".*\.status", "held", "confirmed"),
-    Corrected("the column Status", r"member list: POST .*", r"mails\[\]", "bob@example.org", None),
-    Corrected("undecided money", r"refunds by bank: POST .*/refund-files #1", "status", today=409),
-    Corrected("a manual refund", r"refunds by bank: POST .*/reg_1/payments #1", "status", 200, 409),
-    Corrected("unpaid tickets", r"cancelled event: GET .*", r".*\.total_minor", 4000, 0),
-    Corrected("the first start", r"cancelled event: start #2", r"webhooks\[\]", None),
+    ExpectedChange(
+        "the sixth order without a key", r"one address: POST .*/registrations #8", "status", 201, 409
+    ),
+    ExpectedChange("a restore", r"commands: veltrix restore --from backup .*", "exit_code", 0, 1),
+    ExpectedChange("an old invoice", r"corrected invoice: POST .*", r".*\.total_minor", 8000, 4000),
+    ExpectedChange(
+        "the column Paid", r"member list: GET .*/registrations #1", r".*\.status", "held", "confirmed"
+    ),
+    ExpectedChange("the column Status", r"member list: POST .*", r"mails\[\]", "bob@example.org", None),
+    ExpectedChange("undecided money", r"refunds by bank: POST .*/refund-files #1", "status", today=409),
+    ExpectedChange("a manual refund", r"refunds by bank: POST .*/reg_1/payments #1", "status", 200, 409),
+    ExpectedChange("unpaid tickets", r"cancelled event: GET .*", r".*\.total_minor", 4000, 0),
+    ExpectedChange("the first start", r"cancelled event: start #2", r"webhooks\[\]", None),
 ]
 """Behaviour changes that 0.8.0 released unnoticed. They prove that the comparison finds real regressions."""
 
@@ -130,4 +134,4 @@ def test_the_last_release_decides_new_simulator_logs_alike(last_release: Path, t
     file = tmp_path / "logs.json.xz"
     file.write_bytes(compress(Recording(version, __version__, logs)))
     environment = os.environ | {"PYTHONPATH": str(last_release / "src")}
-    subprocess.run([sys.executable, "-c", REPLAY, file], cwd=last_release, env=environment, check=True)
+    subprocess.run([sys.executable, "-c", REPLAY_SCRIPT, file], cwd=last_release, env=environment, check=True)

@@ -26,7 +26,7 @@ from tests.support.filling.platform import Question, RemotePlatform
 from tests.support.filling.provider import restored_provider
 from tests.support.filling.served import (
     FULL_SCOPES,
-    Connect,
+    ClientFactory,
     MovedClock,
     config_of,
     moved_clock,
@@ -42,8 +42,8 @@ from tests.support.released.stored import (
     INCIDENTS,
     ORGANIZER,
     RELEASES,
-    Corrected,
     Difference,
+    ExpectedChange,
     Release,
     RequestKey,
     fetch_responses,
@@ -109,7 +109,7 @@ def bearer(key: str) -> Headers:
 
 
 async def assert_same_responses(
-    release: Release, deployment: str, connect: Connect, organizer: Headers
+    release: Release, deployment: str, connect: ClientFactory, organizer: Headers
 ) -> None:
     """Repeat the recorded requests, and allow only the differences listed in CORRECTED."""
     before = release.answers(deployment)
@@ -153,7 +153,7 @@ async def test_test_payments_that_a_release_booked_as_real_are_reversed(tmp_path
             clock.stop(release.time_ms("embedded"))
             key = bearer(await new_key(config, MERCHANT, FULL_SCOPES))
 
-            async def online_minor(connect: Connect) -> int:
+            async def online_minor(connect: ClientFactory) -> int:
                 page = (await connect(**key).get("/v1/journal/payments?limit=200")).json()
                 online = [item for item in page["items"] if item["source"] == "provider"]
                 return sum(item["amount_minor"] for item in online)
@@ -311,7 +311,9 @@ def test_comparison_reports_changed_values_and_rows_but_not_new_fields():
 def test_a_correction_explains_only_what_it_names():
     """A correction matches by path, field, old value and new value, each of which is optional."""
     difference = Difference("/v1/events/evt_1", "seats[].paid", "reg_1", 5, 7)
-    assert Corrected("all").explains(difference)
-    assert Corrected("some", r"/v1/events/\w+", r".*\.paid", 5, lambda paid: paid > 5).explains(difference)
+    assert ExpectedChange("all").explains(difference)
+    assert ExpectedChange("some", r"/v1/events/\w+", r".*\.paid", 5, lambda paid: paid > 5).explains(
+        difference
+    )
     for other in ({"path": "/v1/events"}, {"field": "paid"}, {"before": 6}, {"today": lambda paid: paid > 7}):
-        assert not Corrected("another", **other).explains(difference)
+        assert not ExpectedChange("another", **other).explains(difference)

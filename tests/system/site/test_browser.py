@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.support.browser import Browser, browser
-from tests.support.invoices.business import TAXED, invoicing_platform
+from tests.support.invoices.business import TAXED_EVENT, invoicing_platform
 from tests.support.payments.shop import eventually
 from tests.support.platform import Platform, fast_settings, person, running_platform
 from tests.support.series.priced_dates import PRICED, TIMES
@@ -348,9 +348,9 @@ async def test_group_order_is_repriced_when_the_early_bird_ticket_sells_out(tmp_
 
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
     """An invoice needs the buyer's address above €250. The VIP ticket costs one cent more."""
-    vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}
+    vip = TAXED_EVENT["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}
     async with invoicing_platform(categories=[vip]) as (platform, event), served(platform) as url:
-        other = await platform.open_event(**(TAXED | {"slug": "other"}))
+        other = await platform.open_event(**(TAXED_EVENT | {"slug": "other"}))
         with browser(tmp_path) as tab:
             invalid_fields = "[...document.querySelectorAll('[aria-invalid]')].map((field) => field.name)"
             for event_id, missing in (

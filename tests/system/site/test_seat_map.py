@@ -10,7 +10,7 @@ from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.seats import THEATRE, party
 
-CHOSEN = "[...document.querySelectorAll('[data-spot]')].map((list) => list.value)"
+CHOSEN_SEATS = "[...document.querySelectorAll('[data-spot]')].map((list) => list.value)"
 
 
 @pytest.fixture
@@ -50,10 +50,10 @@ async def test_seats_are_chosen_and_changed_on_a_phone(tab):
         }""")
         assert "Row C, seats " in await tab.run("document.querySelector('.seat-map [aria-live]').innerText")
         await tap_back_corner(tab)
-        assert await tab.run(CHOSEN) == ["Stalls/C/7", "Stalls/C/8"]
+        assert await tab.run(CHOSEN_SEATS) == ["Stalls/C/7", "Stalls/C/8"]
         for direction, first in ((-1, 6), (1, 7), (1, 7)):
             await tab.run(f"document.querySelector('[data-shift=\"{direction}\"]').click()")
-            assert await tab.run(CHOSEN) == [f"Stalls/C/{first}", f"Stalls/C/{first + 1}"]
+            assert await tab.run(CHOSEN_SEATS) == [f"Stalls/C/{first}", f"Stalls/C/{first + 1}"]
         await tab.run(
             "for (const [name, value] of [['name', 'Ada'], ['email', 'ada@example.org']])"
             " document.forms.form.elements[name].value = value"
@@ -75,10 +75,10 @@ async def test_party_is_seated_next_to_its_wheelchair_space(tab):
         await tab.open(f"{url}/e/{event}?step=details&n.std=2&n.space=1")
         await tab.follow("Choose seats")
         await tap_back_corner(tab)
-        assert await tab.run(CHOSEN) == ["/C/5", "/C/6", "/C/8"]
+        assert await tab.run(CHOSEN_SEATS) == ["/C/5", "/C/6", "/C/8"]
         assert (await tab.run("document.querySelector('.spots-mine').getAttribute('d')")).count("M") == 4
         await tab.run("document.querySelector('[data-shift]').focus()")
         await tab.press("Enter")
-        assert await tab.run(CHOSEN) == ["/C/4", "/C/5", "/C/8"]
+        assert await tab.run(CHOSEN_SEATS) == ["/C/4", "/C/5", "/C/8"]
         arrow = "getComputedStyle(document.querySelector('[data-shift] path'))"
         assert await tab.run(f"parseFloat({arrow}.strokeWidth)") < 3, "an icon is not drawn like a seat"

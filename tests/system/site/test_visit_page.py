@@ -13,11 +13,11 @@ from tests.support.series.passes import OFFER
 from tests.support.series.priced_series import accepted, paid_order, priced_series
 from tests.support.slots import MUSEUM
 
-TIMED = {name: MUSEUM[name] for name in ("categories", "programme")}
+TIMED_ENTRY = {name: MUSEUM[name] for name in ("categories", "programme")}
 
 
 @pytest.mark.parametrize(
-    ("changes", "field", "choice"), [(TIMED, "slot", "entry/2"), (THEATRE, "s0.spot", "Stalls/C/1")]
+    ("changes", "field", "choice"), [(TIMED_ENTRY, "slot", "entry/2"), (THEATRE, "s0.spot", "Stalls/C/1")]
 )
 async def test_a_pass_holder_chooses_time_or_seat_on_a_phone(tmp_path, changes, field, choice):
     """The time or seat is chosen in a second step, after the date."""

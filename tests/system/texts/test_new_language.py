@@ -78,7 +78,7 @@ async def mail_in(platform, event, locale, number):
     return (await mails_to(platform, address))[0]
 
 
-async def order(tab, url):
+async def order_ticket(tab, url):
     """Order a ticket, correcting an invalid address on the way, and return the order's path."""
     await tab.emulate(width=320, dark=False, language="ar")
     await tab.open(url)
@@ -111,7 +111,7 @@ async def test_a_ticket_is_bought_in_a_long_right_to_left_language(tmp_path):
             ).raise_for_status()
             event = await platform.open_event(key, **EVENT)
             with browser(tmp_path) as tab:
-                path = await order(tab, f"{platform.url}/e/{event}")
+                path = await order_ticket(tab, f"{platform.url}/e/{event}")
                 await tab.open(f"{platform.url}/e/acme")  # the order's page would reload with the payment
                 await assert_fully_translated(tab)
                 await mails_to(platform, "guest@example.org")

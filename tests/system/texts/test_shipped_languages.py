@@ -13,7 +13,7 @@ TICKET = {"key": "std", "title": "A", "pools": ["main"], "price": {"amount_minor
 EVENT = {"categories": [TICKET], "pools": [{"key": "main", "capacity": 50}], "payment": {"at_door": True}}
 
 
-async def check(tab, language):
+async def check_page_in_language(tab, language):
     assert await tab.run("document.documentElement.lang") == language
     await check_page(tab)
 
@@ -22,13 +22,13 @@ async def buy(tab, platform, event, language):
     address = f"guest-{language}@example.org"
     await tab.emulate(width=320, dark=False, language=language)
     await tab.open(f"{platform.url}/e/{event}?lang={language}")
-    await check(tab, language)
+    await check_page_in_language(tab, language)
     await tab.leave("document.querySelector('button[name=step]').click()")
     await tab.run("document.getElementById('name').value = 'Ada'")
     await tab.run(f"document.getElementById('email').value = '{address}'")
-    await check(tab, language)
+    await check_page_in_language(tab, language)
     await tab.leave("document.getElementById('order').click()")
-    await check(tab, language)
+    await check_page_in_language(tab, language)
     async with platform.public() as client:
         pdf = await client.get(f"{await tab.run('location.pathname')}/tickets.pdf?lang={language}")
     [ticket] = pages_of(pdf)

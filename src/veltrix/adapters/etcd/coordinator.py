@@ -127,7 +127,7 @@ class EtcdCoordinator:
     @property
     def leases_lost(self) -> int:
         """How many leases have ended, according to etcd."""
-        return self._lease.lost
+        return self._lease.lost_count
 
     async def acquire(self, resource: str) -> Grant:
         """Wait for ownership of the resource.

@@ -42,9 +42,9 @@ class Lease:
         self._ttl_s = math.ceil(client.settings.lease_ttl_s)
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="etcd-lease", daemon=True)
-        self.number = 0
+        self.lease_id = 0
         self.deadline_s = 0.0
-        self.lost = 0
+        self.lost_count = 0
         self.error = ""
 
     def start(self) -> None:
@@ -57,18 +57,18 @@ class Lease:
         self._closing.set()
         if self._thread.is_alive():
             self._thread.join(_JOIN_S)
-        lease_id, self.number = self.number, 0
+        lease_id, self.lease_id = self.lease_id, 0
         if lease_id:
             self._client.lease_revoke(lease_id)
 
     def _run(self) -> None:
         while not self._closing.is_set():
             try:
-                self._grant() if not self.number else self._renew()
+                self._grant() if not self.lease_id else self._renew()
                 wait_s = self._ttl_s / _RENEWALS
             except LeaseGone:
-                lease_id, self.number, self.deadline_s = self.number, 0, 0.0
-                self.lost += 1
+                lease_id, self.lease_id, self.deadline_s = self.lease_id, 0, 0.0
+                self.lost_count += 1
                 _log.warning("the lease has ended, and all resources bound to it are lost")
                 self._ended(lease_id)
                 continue
@@ -87,10 +87,10 @@ class Lease:
         sent_s = time.monotonic()
         ttl_s = self._client.lease_grant(lease_id, self._ttl_s)
         self.deadline_s = sent_s + ttl_s
-        self.number = lease_id
+        self.lease_id = lease_id
         self._begun(lease_id)
 
     def _renew(self) -> None:
         sent_s = time.monotonic()
-        ttl_s = self._client.lease_keep_alive(self.number, self._ttl_s / _RENEWALS)
+        ttl_s = self._client.lease_keep_alive(self.lease_id, self._ttl_s / _RENEWALS)
         self.deadline_s = sent_s + ttl_s

@@ -41,7 +41,7 @@ class _Append:
 
     def __init__(
         self,
-        lane: _Lane,
+        lane: _PartitionQueue,
         value: bytes,
         headers: Headers,
         done: asyncio.Future[Appended],
@@ -70,7 +70,7 @@ class _Append:
         self.client.delivered.append(self)
 
 
-class _Lane:
+class _PartitionQueue:
     """The send queue of one partition, called a lane: its waiting appends, and the number in flight."""
 
     __slots__ = ("in_flight", "last_offset", "partition", "waiting")
@@ -90,10 +90,10 @@ class Appender:
         self._report_statistics = statistics_callback(settings.meters, "log-append")
         self._timeout_s = settings.delivery_timeout_s
         self._topic = topic
-        self._lanes = [_Lane(partition) for partition in range(partitions)]
+        self._lanes = [_PartitionQueue(partition) for partition in range(partitions)]
         self._loop = asyncio.get_running_loop()
         self._client = self._new_client()
-        self._dirty: set[_Lane] = set()
+        self._dirty: set[_PartitionQueue] = set()
         self._unsettled: deque[_Append] = deque()
         self._records = 0
         self._bytes = 0
@@ -105,7 +105,7 @@ class Appender:
 
     async def append(self, partition: int, record: Record) -> Appended:
         """Append one record; returns once it is acknowledged."""
-        lane, headers = self._check(partition, record)
+        lane, headers = self._validate(partition, record)
         if self._records >= QUEUE_MAX_RECORDS or self._bytes >= QUEUE_MAX_BYTES:
             raise Unavailable(f"{self._records} records already wait for Kafka; try again later")
         done: asyncio.Future[Appended] = self._loop.create_future()
@@ -136,7 +136,7 @@ class Appender:
         await self._idle.wait()
         await self._client.close()
 
-    def _check(self, partition: int, record: Record) -> tuple[_Lane, Headers]:
+    def _validate(self, partition: int, record: Record) -> tuple[_PartitionQueue, Headers]:
         """Check that the record can be appended, and return its partition's queue (lane) and Kafka
         headers.
         """
@@ -159,7 +159,7 @@ class Appender:
             raise Rejected(f"the record's trace or reply address is not valid text: {error}") from error
         return self._lanes[partition], headers
 
-    def _schedule_send(self, lane: _Lane) -> None:
+    def _schedule_send(self, lane: _PartitionQueue) -> None:
         """Send the lane's records after this event loop iteration, so that its appends are batched."""
         if not self._dirty:
             self._loop.call_soon(self._flush)
@@ -170,7 +170,7 @@ class Appender:
         for lane in dirty:
             self._send(lane)
 
-    def _send(self, lane: _Lane) -> None:
+    def _send(self, lane: _PartitionQueue) -> None:
         """Hand a burst to librdkafka unless one is in flight."""
         if lane.in_flight:
             return
@@ -180,7 +180,7 @@ class Appender:
             if append.deadline_s <= now_s:  # the previous burst may finish before the next sweep
                 self._time_out(append)
             if append.done.done():  # cancelled or timed out
-                self._forget(lane.waiting.popleft())
+                self._release_capacity(lane.waiting.popleft())
                 continue
             append.client = client
             try:
@@ -208,7 +208,7 @@ class Appender:
         if not isinstance(problem, Rejected):
             problem = Unavailable(f"Kafka's client does not accept the record: {error.str()}")
         self._fail(append, problem)
-        self._forget(append)
+        self._release_capacity(append)
         if error.fatal() or error.code() == KafkaError._FATAL:
             self._replace(client)
         self._schedule_send(append.lane)
@@ -221,7 +221,7 @@ class Appender:
             if lane.waiting:
                 self._send(lane)
         for append in delivered:
-            self._forget(append)
+            self._release_capacity(append)
             if append.error is not None:
                 self._fail(append, delivery_error(append.error))
                 continue
@@ -249,7 +249,7 @@ class Appender:
         if not append.done.done():
             append.done.set_exception(error)
 
-    def _forget(self, append: _Append) -> None:
+    def _release_capacity(self, append: _Append) -> None:
         """Stop counting an append against the queue limits."""
         self._records -= 1
         self._bytes -= len(append.value)
@@ -270,7 +270,7 @@ class Appender:
             self._time_out(unsettled.popleft())
         for lane in self._lanes:
             while lane.waiting and lane.waiting[0].done.done():
-                self._forget(lane.waiting.popleft())
+                self._release_capacity(lane.waiting.popleft())
         if unsettled:
             self._sweeping = self._loop.call_later(_SWEEP_S, self._sweep)
         else:

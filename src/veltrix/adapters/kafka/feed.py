@@ -53,28 +53,28 @@ class _Subscription(Subscription):
             self.put(batch)
 
 
-class _Publishing:
+class _PendingBatch:
     """The messages of one call of `publish`. Called with each outcome, in the producer's thread."""
 
-    __slots__ = ("client", "done", "error", "left", "offset", "partition")
+    __slots__ = ("client", "done", "error", "offset", "partition", "remaining_messages")
 
-    def __init__(self, client: PolledProducer[_Publishing], partition: int, left: int) -> None:
+    def __init__(self, client: PolledProducer[_PendingBatch], partition: int, left: int) -> None:
         self.client = client
         self.partition = partition
-        self.left = left
+        self.remaining_messages = left
         self.offset = -1
         self.error: KafkaError | None = None
         self.done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def __call__(self, error: KafkaError | None, message: Message) -> None:
         """Count the outcome; the last one notifies the event loop."""
-        self.left -= 1
+        self.remaining_messages -= 1
         if error is not None:
             self.error = error
             self.client.report_failure(error)
         else:
             self.offset = max(self.offset, message.offset() or 0)
-        if self.left == 0:
+        if self.remaining_messages == 0:
             self.client.delivered.append(self)
 
 
@@ -88,7 +88,7 @@ class KafkaFeed:
         self._tail = Tail(settings, admin)
         self._partitions = partitions
         self._closed = False
-        self._client: PolledProducer[_Publishing] | None = None
+        self._client: PolledProducer[_PendingBatch] | None = None
         self._consumer: PolledConsumer[list[_Part]] | None = None
         self._partition_watch: asyncio.Task[None] | None = None
         self._subscribers: WeakSet[_Subscription] = WeakSet()
@@ -123,7 +123,7 @@ class KafkaFeed:
         client = self._client
         progress = (NEXT_OFFSET, str(next_offset).encode())
         values = [_message_of(fact) for fact in facts] or [None]
-        publishing = _Publishing(client, partition, len(values))
+        publishing = _PendingBatch(client, partition, len(values))
         last = len(values) - 1
         for index, value in enumerate(values):
             headers = [_CONTENT_TYPE] if value is not None else []
@@ -196,7 +196,7 @@ class KafkaFeed:
         while True:
             await asyncio.sleep(_PARTITION_CHECK_S)
             try:
-                topic = await self._admin.shape(self._topic)
+                topic = await self._admin.describe_topic(self._topic)
                 if topic.partitions > self._partitions:
                     new = range(self._partitions, topic.partitions)
                     await self._assign(consumer, dict.fromkeys(new, 0))
@@ -220,7 +220,7 @@ class KafkaFeed:
                 for subscriber in list(self._subscribers):
                     subscriber.take(batch, offset)
 
-    def _replace(self, client: PolledProducer[_Publishing]) -> None:
+    def _replace(self, client: PolledProducer[_PendingBatch]) -> None:
         """Drop a producer that ended or failed; the next `publish` creates another one."""
         if client is self._client:
             self._client = None
@@ -235,7 +235,7 @@ def _message_of(fact: NumberedFact) -> bytes | None:
     return value if len(value) <= limits.READ_BATCH_MAX_BYTES else None
 
 
-def _settle(delivered: list[_Publishing]) -> None:
+def _settle(delivered: list[_PendingBatch]) -> None:
     for publishing in delivered:
         if not publishing.done.done():
             publishing.done.set_result(None)

@@ -127,7 +127,7 @@ class KafkaLog:
 
         Querying the leaders would not reveal this, because a lone leader still answers offset requests.
         """
-        answering, needed = await self._admin.answering(self._brokers), self._settings.min_insync
+        answering, needed = await self._admin.count_responding(self._brokers), self._settings.min_insync
         if answering >= needed:
             return ""
         return (
@@ -183,7 +183,7 @@ class KafkaLog:
         cluster_id, brokers = await self._admin.cluster()
         if len(brokers) >= len(self._brokers):  # a broker that is down is not listed
             self._brokers = brokers
-        topic = await self._admin.shape(self._topic)
+        topic = await self._admin.describe_topic(self._topic)
         expected = self._identity
         problem: str | None = None
         if cluster_id != self._cluster_id:

@@ -45,7 +45,7 @@ class LogCopy:
         """Return the next offset of each partition, for the command topic and the fact topic."""
         end_offsets = []
         for name in (self._topic, self._settings.facts):
-            topic = await self._admin.shape(name)
+            topic = await self._admin.describe_topic(name)
             if not topic.exists:
                 raise Mismatch(f"topic {name} does not exist; create it with `veltrix cluster prepare`")
             end_offsets.append(await self._admin.offsets(name, range(topic.partitions), end=True))

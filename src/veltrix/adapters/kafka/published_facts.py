@@ -49,7 +49,7 @@ class Tail:
         try:
             while high > low:
                 start = max(low, high - lookback)
-                seq = await loop.run_in_executor(self._thread, self._last_of, partition, start, high)
+                seq = await loop.run_in_executor(self._thread, self._read_last_seq, partition, start, high)
                 if seq or start == low:
                     return seq
                 lookback *= 16
@@ -69,9 +69,9 @@ class Tail:
         with suppress(RuntimeError):  # the executor is shut down
             self._thread.submit(self._close_client)
 
-    def _last_of(self, partition: int, start: int, end: int) -> int:
+    def _read_last_seq(self, partition: int, start: int, end: int) -> int:
         if self._client is None:
-            self._client = _reader(self._settings)
+            self._client = _create_consumer(self._settings)
         try:
             facts = _facts(self._client, self._settings.facts, partition, start, end)
             last = max((seq for seq, _ in facts), default=0)
@@ -92,17 +92,17 @@ async def published_facts(settings: KafkaSettings, partition: int, after_seq: in
     low, high = await Admin.shared(settings).bounds(settings.facts, partition)
     if high == low:
         return {}
-    return await asyncio.to_thread(_facts_of, settings, partition, low, high, after_seq)
+    return await asyncio.to_thread(_read_facts_after, settings, partition, low, high, after_seq)
 
 
-def _reader(settings: KafkaSettings) -> Consumer:
+def _create_consumer(settings: KafkaSettings) -> Consumer:
     return Consumer(consumer(settings) | {"log_level": _CRITICAL, "enable.partition.eof": True})
 
 
-def _facts_of(
+def _read_facts_after(
     settings: KafkaSettings, partition: int, start: int, end: int, after_seq: int
 ) -> dict[int, bytes]:
-    client = _reader(settings)
+    client = _create_consumer(settings)
     try:
         facts = _facts(client, settings.facts, partition, start, end)
         return {seq: value for seq, value in facts if seq > after_seq}

@@ -82,7 +82,7 @@ class Reader:
             window = await self._window(partition, offset)
             records, is_full = window.page(offset, max_records)
             if not is_full and offset + len(records) < window.known_end and not window.paused:
-                records = await self._fill(window, offset, max_records)
+                records = await self._wait_for_records(window, offset, max_records)
             if records:
                 window.mark_read(records[-1].offset + 1)
                 if window.paused and window.can_resume:
@@ -221,16 +221,16 @@ class Reader:
             if paused:  # a pause survives a new assignment
                 consumer.resume([position])
 
-        await self._do(assign)
+        await self._run_on_consumer(assign)
 
     async def _unassign(self, partition: int) -> None:
         async with self._assigning[partition]:
             if partition not in self._windows and partition in self._assigned:
                 self._assigned.discard(partition)
                 partitions = [TopicPartition(self._topic, partition)]
-                await self._do(lambda consumer: consumer.incremental_unassign(partitions))
+                await self._run_on_consumer(lambda consumer: consumer.incremental_unassign(partitions))
 
-    async def _fill(self, window: Window, offset: int, max_records: int) -> list[LogRecord]:
+    async def _wait_for_records(self, window: Window, offset: int, max_records: int) -> list[LogRecord]:
         """Wait for records that exist and are being fetched."""
         deadline_s = self._loop.time() + _FETCH_S
         while True:
@@ -323,7 +323,7 @@ class Reader:
             if paused and window.dropped:  # a new window replaced it, and nothing would resume it
                 return
             try:
-                await self._do(
+                await self._run_on_consumer(
                     lambda consumer: consumer.pause(partitions) if paused else consumer.resume(partitions)
                 )
             except Unavailable:
@@ -331,7 +331,7 @@ class Reader:
 
         self._spawn(update_consumer())
 
-    async def _do(self, action: Callable[[Consumer], None]) -> None:
+    async def _run_on_consumer(self, action: Callable[[Consumer], None]) -> None:
         try:
             await self._client.do(action)
         except (KafkaException, RuntimeError) as error:  # RuntimeError: closed meanwhile

@@ -59,7 +59,7 @@ CONSUMER_POLL_S: Final = 0.05
 _IDLE_POLL_S: Final = 1.0
 BURST_MAX: Final = 5_000
 _BURSTS_PENDING: Final = 4
-_OLD_S: Final = 10.0
+_LEADER_DISCOVERY_S: Final = 10.0
 """A producer of this age has had time to find all partition leaders."""
 _DISCONNECTED_REPORTS_MAX: Final = 2
 """After so many reports without a connection a consumer is replaced."""
@@ -145,7 +145,10 @@ class PolledProducer(Generic[T]):
 
     def report_failure(self, error: KafkaError) -> None:
         """Request a new producer if a message timed out although the leaders should be known by now."""
-        if error.code() == KafkaError._MSG_TIMED_OUT and self._loop.time() - self._began_s > _OLD_S:
+        if (
+            error.code() == KafkaError._MSG_TIMED_OUT
+            and self._loop.time() - self._began_s > _LEADER_DISCOVERY_S
+        ):
             _call_on_loop(self._loop, self._fatal, self)
 
 
@@ -183,7 +186,9 @@ class PolledConsumer(Generic[T]):
         self._assigned = False
         self._ended = self._loop.create_future()
         self._config = (
-            config | {"error_cb": self._on_error} | _statistics_config(self._loop, report, self._look)
+            config
+            | {"error_cb": self._on_error}
+            | _statistics_config(self._loop, report, self._count_disconnected_reports)
         )
         self._consumer: Consumer | None = Consumer(self._config, logger=_librdkafka)
         self._thread = threading.Thread(target=self._run, name="kafka-consumer", daemon=True)
@@ -219,7 +224,7 @@ class PolledConsumer(Generic[T]):
         try:
             while not self._stopping:
                 if not self._assigned or not self._actions.empty():
-                    self._act(consumer)
+                    self._run_next_action(consumer)
                     continue
                 if self._disconnected_reports >= _DISCONNECTED_REPORTS_MAX:
                     consumer = self._renew(consumer)
@@ -228,16 +233,16 @@ class PolledConsumer(Generic[T]):
                     continue
                 burst = [first, *consumer.consume(BURST_MAX, 0)]
                 self._pending.acquire()
-                _call_on_loop(self._loop, self._take, self._convert(burst))
+                _call_on_loop(self._loop, self._deliver_burst, self._convert(burst))
         except Exception:  # a bug; readers notice that no messages arrive
             _log.exception("the thread of a Kafka consumer ended")
         finally:
             while not self._actions.empty():
-                self._act(consumer)  # so that no caller waits for ever
+                self._run_next_action(consumer)  # so that no caller waits for ever
             consumer.close()
             _call_on_loop(self._loop, _resolve, self._ended)
 
-    def _look(self, figures: ClientFigures) -> None:
+    def _count_disconnected_reports(self, figures: ClientFigures) -> None:
         """Count consecutive reports in which a consumer with partitions has no broker connection."""
         connected = any(broker.up for broker in figures.brokers.values())
         self._disconnected_reports = 0 if connected or not self._assigned else self._disconnected_reports + 1
@@ -257,7 +262,7 @@ class PolledConsumer(Generic[T]):
         _call_on_loop(self._loop, self._renewed)
         return consumer
 
-    def _act(self, consumer: Consumer) -> None:
+    def _run_next_action(self, consumer: Consumer) -> None:
         """Run the next action. A consumer without partitions mostly waits for actions. It is still polled now
         and then, because librdkafka's reports would pile up."""
         try:
@@ -269,7 +274,7 @@ class PolledConsumer(Generic[T]):
             action(consumer)
             self._assigned = bool(consumer.assignment())
 
-    def _take(self, burst: T) -> None:
+    def _deliver_burst(self, burst: T) -> None:
         self._pending.release()
         self._receive(burst)
 

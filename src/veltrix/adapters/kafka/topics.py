@@ -271,7 +271,7 @@ class Admin:
         brokers = [Broker(node.id, node.host, node.port) for node in metadata.brokers.values()]
         return metadata.cluster_id, tuple(sorted(brokers, key=lambda broker: broker.id))
 
-    async def answering(self, brokers: Iterable[Broker]) -> int:
+    async def count_responding(self, brokers: Iterable[Broker]) -> int:
         """Count the brokers that respond, even if with an error."""
         return sum(await asyncio.gather(*(self._answers(broker) for broker in brokers)))
 
@@ -285,7 +285,7 @@ class Admin:
             return error_of(exception).code() not in NO_RESPONSE_CODES
         return True
 
-    async def shape(self, name: str) -> Topic:
+    async def describe_topic(self, name: str) -> Topic:
         """Return a topic's id, partitions and replicas, without its settings."""
         await self._check_controller()
         futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_REQUEST_TIMEOUT_S)
@@ -306,7 +306,7 @@ class Admin:
 
     async def require_topic(self, name: str, partitions: int | None = None) -> Topic:
         """Describe a topic. Raises `Mismatch` if it is missing or has another number of partitions."""
-        topic = await self.shape(name)
+        topic = await self.describe_topic(name)
         if not topic.exists:
             raise Mismatch(
                 f"topic {name} does not exist; create it with `veltrix cluster prepare`, or restore it"
@@ -372,7 +372,7 @@ class Admin:
 
     async def topics(self, names: Iterable[str]) -> dict[str, Topic]:
         """Describe each topic, including its settings."""
-        shapes = {name: await self.shape(name) for name in names}
+        shapes = {name: await self.describe_topic(name) for name in names}
         return {
             name: _with_settings(shape, await self._settings_of(name)) if shape.exists else shape
             for name, shape in shapes.items()

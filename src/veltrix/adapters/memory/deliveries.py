@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
-from veltrix.adapters.memory.notice_rows import Entry, NoticeRows
+from veltrix.adapters.memory.notice_rows import NoticeEntry, NoticeRows
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, enabled
 from veltrix.domain.mail.budget import Usage
@@ -30,15 +30,15 @@ from veltrix.ports.notification.notices import (
     Bounce,
     Delivery,
     Notice,
+    NoticeFilter,
     NoticeStatus,
-    Wanted,
 )
 
 
 class MemoryDeliveries(NoticeRows):
     """The in-memory implementation of the ports `Deliveries` and `ActionExecutor`."""
 
-    async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
+    async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
         self._check_open()
         matches = [entry for entry in self._matching(wanted) if before is None or entry.place < before]
         return [entry.delivery() for entry in matches[::-1][:limit]]
@@ -63,7 +63,7 @@ class MemoryDeliveries(NoticeRows):
 
     async def backlog(self) -> list[Backlog]:
         self._check_open()
-        waiting: dict[str, list[Entry]] = {}
+        waiting: dict[str, list[NoticeEntry]] = {}
         for entry in self._entries.values():
             if entry.status in (NoticeStatus.PENDING, NoticeStatus.UNKNOWN):
                 waiting.setdefault(entry.notice.target, []).append(entry)
@@ -98,7 +98,7 @@ class MemoryDeliveries(NoticeRows):
         )
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
-        newest = await self.search(Wanted(organizer=organizer), before, len(self._entries))
+        newest = await self.search(NoticeFilter(organizer=organizer), before, len(self._entries))
         written = (mail for mail in newest if mail.detail == WRITTEN_TO_FILE and mail.place > after)
         return [mail for mail in written if mail.notice.kind != NoticeKind.MESSAGE][:limit]
 
@@ -113,7 +113,7 @@ class MemoryDeliveries(NoticeRows):
         self._check_open()
         misplaced = [
             entry
-            for entry in self._matching(Wanted(organizer=organizer, statuses=OPEN))
+            for entry in self._matching(NoticeFilter(organizer=organizer, statuses=OPEN))
             if entry.notice.may_use_account and entry.notice.own_account != own_account
         ]
         for entry in misplaced:
@@ -176,7 +176,7 @@ class MemoryDeliveries(NoticeRows):
             if entry.due_ms is not None and (entry.fence or entry.notice.partition > FOLLOW_UPS):
                 entry.due_ms = min(entry.due_ms, now_ms)
 
-    def _pending(self, target: str) -> list[Entry]:
+    def _pending(self, target: str) -> list[NoticeEntry]:
         self._check_open()
         return [
             entry
@@ -203,7 +203,7 @@ class MemoryDeliveries(NoticeRows):
 
     def _apply_page(self, action: AdminAction, after: int, now_ms: int) -> int:
         """Apply an action to the next page of notices. Return the `place` to resume after, or 0 when done."""
-        notice_filter = replace(action.wanted or Wanted(), organizer=action.organizer)
+        notice_filter = replace(action.wanted or NoticeFilter(), organizer=action.organizer)
         until_ms = action.created_ms + 1
         matches = [
             entry
@@ -216,7 +216,9 @@ class MemoryDeliveries(NoticeRows):
         self._advance_queues(now_ms)
         return page[-1].place if len(matches) > len(page) else 0
 
-    def _apply_action(self, kind: AdminActionKind, wanted: Wanted, entry: Entry, now_ms: int) -> None:
+    def _apply_action(
+        self, kind: AdminActionKind, wanted: NoticeFilter, entry: NoticeEntry, now_ms: int
+    ) -> None:
         """Apply a replay, release or drop action to one notice, if the notice's status allows the action."""
         if kind is AdminActionKind.REPLAY:
             if entry.status not in (wanted.statuses or REPLAYED) or entry.status is NoticeStatus.SUPPRESSED:

@@ -82,7 +82,7 @@ class MemoryJournal:
     ) -> list[JournalRow]:
         rows = [
             row
-            for row in self._of_events(selection)
+            for row in self._rows_of_events(selection)
             if moves_cash(row.row)
             and row.row.day.startswith(selection.month)
             and (before is None or row.cash_position < before)
@@ -91,7 +91,7 @@ class MemoryJournal:
 
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
         totals = defaultdict[tuple[str, str], Totals](Totals)
-        for row in self._of_events(selection):
+        for row in self._rows_of_events(selection):
             added = totals_of(row.row)
             if not row.row.day.startswith(selection.month):
                 added = added._replace(received_minor=0, returned_minor=0, withdrawn_minor=0)
@@ -110,7 +110,7 @@ class MemoryJournal:
     async def close(self) -> None:
         self._closed = True
 
-    def _of_events(self, selection: MonthFilter) -> list[JournalRow]:
+    def _rows_of_events(self, selection: MonthFilter) -> list[JournalRow]:
         self._check_open()
         rows = self._rows.get(selection.organizer, ())
         return [row for row in rows if not selection.events or row.event in selection.events]

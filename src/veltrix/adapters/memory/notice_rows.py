@@ -28,8 +28,8 @@ from veltrix.ports.notification.notices import (
     Delivery,
     FanOut,
     Notice,
+    NoticeFilter,
     NoticeStatus,
-    Wanted,
 )
 from veltrix.ports.system import Clock
 
@@ -37,7 +37,7 @@ WAITING = (NoticeStatus.PENDING, NoticeStatus.UNKNOWN)
 
 
 @dataclass(slots=True)
-class Entry:
+class NoticeEntry:
     """A stored notice and its delivery state."""
 
     place: int
@@ -70,7 +70,7 @@ class Entry:
     def is_due(self, now_ms: int) -> bool:
         return self.due_ms is not None and self.due_ms <= now_ms
 
-    def blocks(self, later: Entry, now_ms: int) -> bool:
+    def blocks(self, later: NoticeEntry, now_ms: int) -> bool:
         """Return whether `later`, a mail about the same ticket order, must wait until this mail is sent.
 
         A mail blocks only while it is being sent or is due soon, and only for a limited number of claims
@@ -126,8 +126,8 @@ class NoticeRows:
     def __init__(self, *, clock: Clock | None = None) -> None:
         self._clock = clock or WallClock()
         self._positions: dict[int, int] = {}  # partition -> seq of the last processed fact
-        self._entries: dict[str, Entry] = {}
-        self._live: dict[str, Entry] = {}  # all open notices, and finished ones until the next claim
+        self._entries: dict[str, NoticeEntry] = {}
+        self._live: dict[str, NoticeEntry] = {}  # all open notices, and finished ones until the next claim
         self._keys: set[tuple[str, int, int, str, str]] = set()
         self._jobs: dict[tuple[int, int], FanOut] = {}
         self._held: dict[int, int] = {}  # partition -> seq up to which notices are held
@@ -147,7 +147,7 @@ class NoticeRows:
         if notice.id in self._entries or key in self._keys:
             return
         self._keys.add(key)
-        entry = Entry(len(self._entries) + 1, notice, self._clock.now_ms(), due_ms=notice.first_due_ms)
+        entry = NoticeEntry(len(self._entries) + 1, notice, self._clock.now_ms(), due_ms=notice.first_due_ms)
         self._entries[notice.id] = self._live[notice.id] = entry
         if notice.seq <= self._held.get(notice.partition, 0):
             entry.hold()
@@ -165,7 +165,7 @@ class NoticeRows:
                 entry.end(NoticeStatus.SUPPRESSED)
         return notice_ids
 
-    def _expire_lease(self, entry: Entry, now_ms: int, *, hold: bool) -> None:
+    def _expire_lease(self, entry: NoticeEntry, now_ms: int, *, hold: bool) -> None:
         """Record an attempt with unknown outcome, because the lease's holder may have sent the notice.
 
         The notice is then claimed again or held; see `notification/retry.py`.
@@ -176,7 +176,7 @@ class NoticeRows:
         if hold:
             entry.hold(HELD_UNKNOWN)
 
-    def _has_open_predecessor(self, entry: Entry) -> bool:
+    def _has_open_predecessor(self, entry: NoticeEntry) -> bool:
         """Whether an earlier notice of the same event and endpoint is open."""
         notice = entry.notice
         return notice.ordered and any(
@@ -199,11 +199,11 @@ class NoticeRows:
             ):
                 entry.due_ms = now_ms
 
-    def _matching(self, wanted: Wanted) -> Iterator[Entry]:
+    def _matching(self, wanted: NoticeFilter) -> Iterator[NoticeEntry]:
         return (entry for entry in self._entries.values() if matches(wanted, entry))
 
 
-def matches(wanted: Wanted, entry: Entry) -> bool:
+def matches(wanted: NoticeFilter, entry: NoticeEntry) -> bool:
     """Whether a notice matches the filter."""
     notice = entry.notice
     return (

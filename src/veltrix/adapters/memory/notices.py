@@ -14,7 +14,7 @@ from dataclasses import replace
 from itertools import islice
 
 from veltrix.adapters.memory.deliveries import MemoryDeliveries
-from veltrix.adapters.memory.notice_rows import WAITING, Entry
+from veltrix.adapters.memory.notice_rows import WAITING, NoticeEntry
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import (
     Target,
@@ -70,9 +70,9 @@ class MemoryNotices(MemoryDeliveries):
         self._check_open()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         self._expire(now_ms, allowed)
-        due: list[Entry] = []
+        due: list[NoticeEntry] = []
         for target, entries in self._due(now_ms).items():
-            due += self._allowed(target, entries, now_ms, limit, allowed.of(target))
+            due += self._select_sendable(target, entries, now_ms, limit, allowed.of(target))
         due.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
         claimed = [self._claim_entry(entry, now_ms, lease_ms) for entry in due[:limit]]
         claims_by_target: dict[str, int] = {}
@@ -230,17 +230,17 @@ class MemoryNotices(MemoryDeliveries):
                         entry.end(NoticeStatus.DEAD, disabled_detail(target.why))
                 self._advance_queues(now_ms)
 
-    def _due(self, now_ms: int) -> dict[str, list[Entry]]:
+    def _due(self, now_ms: int) -> dict[str, list[NoticeEntry]]:
         """Return the due notices by target."""
-        due: dict[str, list[Entry]] = {}
+        due: dict[str, list[NoticeEntry]] = {}
         for entry in self._live.values():
             if entry.due_ms is not None and entry.due_ms <= now_ms and entry.status in WAITING:
                 due.setdefault(entry.notice.target, []).append(entry)
         return due
 
-    def _allowed(
-        self, name: str, due: list[Entry], now_ms: int, limit: int, target_limit: ConcurrencyLimit
-    ) -> list[Entry]:
+    def _select_sendable(
+        self, name: str, due: list[NoticeEntry], now_ms: int, limit: int, target_limit: ConcurrencyLimit
+    ) -> list[NoticeEntry]:
         """Return the due notices that the target's limits allow now.
 
         Ordered notices that must wait for an earlier one lose their due time.
@@ -256,7 +256,7 @@ class MemoryNotices(MemoryDeliveries):
                     self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst
                 ),
             )
-        ready: list[Entry] = []
+        ready: list[NoticeEntry] = []
         for entry in due:
             if entry.status is NoticeStatus.PENDING and self._has_open_predecessor(entry):
                 entry.due_ms = None
@@ -265,11 +265,11 @@ class MemoryNotices(MemoryDeliveries):
         ready.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
         return list(islice(self._unblocked(ready, now_ms), max(0, min(max_count, limit))))
 
-    def _unblocked(self, due: list[Entry], now_ms: int) -> Iterator[Entry]:
+    def _unblocked(self, due: list[NoticeEntry], now_ms: int) -> Iterator[NoticeEntry]:
         """Yield the notices that no earlier mail about the same ticket order blocks, and postpone the
         rest.
         """
-        threads: dict[str, list[Entry]] = {}
+        threads: dict[str, list[NoticeEntry]] = {}
         for entry in self._live.values():
             thread = entry.notice.thread or entry.notice.registration
             if thread and entry.status in OPEN and not entry.notice.to_endpoint:
@@ -281,7 +281,7 @@ class MemoryNotices(MemoryDeliveries):
             else:
                 yield entry
 
-    def _claim_entry(self, entry: Entry, now_ms: int, lease_ms: int) -> Claimed:
+    def _claim_entry(self, entry: NoticeEntry, now_ms: int, lease_ms: int) -> Claimed:
         entry.status = NoticeStatus.ATTEMPTING
         entry.due_ms = now_ms + lease_ms
         entry.tried_ms = now_ms

@@ -69,7 +69,7 @@ class ProviderHttp:
         self._transport = Transport(name, route)
         self.interceptor: Interceptor = lambda _request, send: send()
 
-    async def ask(
+    async def request(
         self,
         method: str,
         path: str,

@@ -119,7 +119,7 @@ class _Links(msgspec.Struct):
     change_state: _Link | None = msgspec.field(name="changePaymentState", default=None)
 
 
-class _Next(msgspec.Struct):
+class _PageLinks(msgspec.Struct):
     next: _Link | None = None
 
     @property
@@ -152,7 +152,7 @@ class _PaymentList(msgspec.Struct):
 
 class _Payments(msgspec.Struct):
     embedded: _PaymentList = msgspec.field(name="_embedded", default_factory=_PaymentList)
-    links: _Next = msgspec.field(name="_links", default_factory=_Next)
+    links: _PageLinks = msgspec.field(name="_links", default_factory=_PageLinks)
 
 
 class _Cost(msgspec.Struct):
@@ -178,10 +178,10 @@ class _SettlementList(msgspec.Struct):
 
 class _Settlements(msgspec.Struct):
     embedded: _SettlementList = msgspec.field(name="_embedded", default_factory=_SettlementList)
-    links: _Next = msgspec.field(name="_links", default_factory=_Next)
+    links: _PageLinks = msgspec.field(name="_links", default_factory=_PageLinks)
 
 
-class _Settled(msgspec.Struct):
+class _SettlementItem(msgspec.Struct):
     """A payment, refund or chargeback in a settlement.
 
     `settled` is in the settlement's currency. It is negative for outgoing money, and missing if the money did
@@ -196,8 +196,8 @@ class _Settled(msgspec.Struct):
 
 
 class _SettledPage(msgspec.Struct):
-    embedded: dict[str, list[_Settled]] = msgspec.field(name="_embedded", default_factory=dict)
-    links: _Next = msgspec.field(name="_links", default_factory=_Next)
+    embedded: dict[str, list[_SettlementItem]] = msgspec.field(name="_embedded", default_factory=dict)
+    links: _PageLinks = msgspec.field(name="_links", default_factory=_PageLinks)
 
 
 class _Balance(msgspec.Struct, rename="camel"):
@@ -217,7 +217,7 @@ class _Transaction(msgspec.Struct, rename="camel"):
 
 class _Transactions(msgspec.Struct):
     embedded: dict[str, list[_Transaction]] = msgspec.field(name="_embedded", default_factory=dict)
-    links: _Next = msgspec.field(name="_links", default_factory=_Next)
+    links: _PageLinks = msgspec.field(name="_links", default_factory=_PageLinks)
 
 
 class _Refund(msgspec.Struct):
@@ -234,7 +234,7 @@ class _RefundList(msgspec.Struct):
 
 class _Refunds(msgspec.Struct):
     embedded: _RefundList = msgspec.field(name="_embedded", default_factory=_RefundList)
-    links: _Next = msgspec.field(name="_links", default_factory=_Next)
+    links: _PageLinks = msgspec.field(name="_links", default_factory=_PageLinks)
 
 
 class _Empty(msgspec.Struct):
@@ -275,7 +275,7 @@ class Mollie(HttpProvider):
 
         async def create(methods: Sequence[str], key: str) -> _Payment:
             fields = body | {"method": list(methods)} if methods else body
-            return await self._http.ask(
+            return await self._http.request(
                 "POST", "/v2/payments", account.secret, _Payment, key=key, json=fields
             )
 
@@ -288,16 +288,16 @@ class Mollie(HttpProvider):
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Fetch the payment's current state."""
-        return _payment(await self._http.ask("GET", f"/v2/payments/{payment}", account.secret, _Payment))
+        return _payment(await self._http.request("GET", f"/v2/payments/{payment}", account.secret, _Payment))
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Cancel the payment if its method allows that. Most do not, and stay open until they expire."""
         path = f"/v2/payments/{payment}"
-        current = await self._http.ask("GET", path, account.secret, _Payment)
+        current = await self._http.request("GET", path, account.secret, _Payment)
         if not current.is_cancelable:
             return _payment(current)
         try:
-            return _payment(await self._http.ask("DELETE", path, account.secret, _Payment))
+            return _payment(await self._http.request("DELETE", path, account.secret, _Payment))
         except Rejected:
             return await self.look(account, payment)
 
@@ -314,7 +314,9 @@ class Mollie(HttpProvider):
         }
         key = refund_key(order)
         try:
-            return _refund(await self._http.ask("POST", path, account.secret, _Refund, key=key, json=body))
+            return _refund(
+                await self._http.request("POST", path, account.secret, _Refund, key=key, json=body)
+            )
         except Conflict as error:
             if equal_ms := [refund.at_ms for refund in earlier if refund.amount_minor == order.amount_minor]:
                 raise RefundPostponed(str(error), max(equal_ms) + _EQUAL_REFUND_MS) from error
@@ -323,13 +325,15 @@ class Mollie(HttpProvider):
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         path, refunds, start = f"/v2/payments/{reference}/refunds", list[ProviderRefund](), ""
         while True:
-            page = await self._http.ask("GET", path, account.secret, _Refunds, query=_page_from(start))
+            page = await self._http.request("GET", path, account.secret, _Refunds, query=_page_from(start))
             refunds += map(_refund, page.embedded.refunds)
             if not (start := page.links.start):
                 return refunds
 
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
-        await self._http.ask("DELETE", f"/v2/payments/{reference}/refunds/{refund}", account.secret, _Empty)
+        await self._http.request(
+            "DELETE", f"/v2/payments/{reference}/refunds/{refund}", account.secret, _Empty
+        )
 
     async def check(self, account: ProviderAccount) -> AccountFound:
         """Validate the API key and identify the account.
@@ -337,7 +341,7 @@ class Mollie(HttpProvider):
         Only an API key can read its own profile, and API keys have every permission. The profiles of an
         organization share its balance, so they count as one account.
         """
-        profile = await self._http.ask("GET", "/v2/profiles/me", account.secret, _Profile)
+        profile = await self._http.request("GET", "/v2/profiles/me", account.secret, _Profile)
         organization = profile.links.dashboard and re.search(r"org_\w+", profile.links.dashboard.href)
         return AccountFound(profile.name, _is_test(account), id=organization[0] if organization else "")
 
@@ -348,10 +352,12 @@ class Mollie(HttpProvider):
         elif permission is Permission.BALANCE:
             await self.balances(account)
         elif permission is Permission.PAYOUTS:
-            await self._http.ask("GET", "/v2/settlements", _books_secret(account), _Empty, query={"limit": 1})
+            await self._http.request(
+                "GET", "/v2/settlements", _access_token(account), _Empty, query={"limit": 1}
+            )
             for path in ("/v2/payments", "/v2/refunds"):
                 with suppress(Invalid):  # only a missing permission matters
-                    await self._http.ask("GET", path, account.books_secret, _Empty, query={"limit": 1})
+                    await self._http.request("GET", path, account.books_secret, _Empty, query={"limit": 1})
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
         """Register nothing, because each payment carries its own webhook URL."""
@@ -364,34 +370,38 @@ class Mollie(HttpProvider):
         payment = parse_qs(body.decode("ascii", "replace")).get("id", [""])[0]
         if not payment.replace("_", "").isalnum() or len(payment) > _ID_MAX_CHARS:
             raise Rejected("it names no payment")
-        fetched = await self._http.ask("GET", f"/v2/payments/{payment}", account.secret, _Payment)
-        return _text(fetched.metadata, "payment") or None
+        fetched = await self._http.request("GET", f"/v2/payments/{payment}", account.secret, _Payment)
+        return _first_string(fetched.metadata, "payment") or None
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         """List settlements, which Mollie shows only to an organization's access token."""
-        query, secret = _page_from(after), _books_secret(account)
+        query, secret = _page_from(after), _access_token(account)
         if _is_test(account):  # the token would list live settlements
             return Page([])
-        page = await self._http.ask("GET", "/v2/settlements", secret, _Settlements, query=query)
+        page = await self._http.request("GET", "/v2/settlements", secret, _Settlements, query=query)
         return Page([_payout(settlement) for settlement in page.embedded.settlements], page.links.start)
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
         """Fetch one settlement."""
         path = f"/v2/settlements/{payout}"
-        return _payout(await self._http.ask("GET", path, _books_secret(account), _Settlement))
+        return _payout(await self._http.request("GET", path, _access_token(account), _Settlement))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
         """List a settlement's fees, payments, refunds and chargebacks. Fees are not linked to payments."""
-        path, secret, movements = f"/v2/settlements/{payout}", _books_secret(account), list[Movement]()
+        path, secret, movements = f"/v2/settlements/{payout}", _access_token(account), list[Movement]()
         if not after:
-            settlement = await self._http.ask("GET", path, secret, _Settlement)
+            settlement = await self._http.request("GET", path, secret, _Settlement)
             movements = list(_costs(settlement))
         part, _, start = (after or "payments/").partition("/")
-        page = await self._http.ask("GET", f"{path}/{part}", secret, _SettledPage, query=_page_from(start))
+        page = await self._http.request(
+            "GET", f"{path}/{part}", secret, _SettledPage, query=_page_from(start)
+        )
         for item in page.embedded.get(part, ()):
             if item.settled is not None:
                 amount_minor, currency = _minor(item.settled), item.settled.currency
-                payment_id = _text(item.metadata, "payment") or await self._payment_of(account, item.payment)
+                payment_id = _first_string(item.metadata, "payment") or await self._payment_of(
+                    account, item.payment
+                )
                 movements.append(
                     Movement(item.id, _KINDS[part], amount_minor, 0, currency, _ms(item.created), payment_id)
                 )
@@ -402,8 +412,8 @@ class Mollie(HttpProvider):
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
         """Return the primary balance, including pending money."""
-        balance = await self._http.ask(
-            "GET", _BALANCE, _books_secret(account), _Balance, query=_mode(account)
+        balance = await self._http.request(
+            "GET", _BALANCE, _access_token(account), _Balance, query=_mode(account)
         )
         return {
             balance.available_amount.currency: _minor(balance.available_amount)
@@ -414,13 +424,15 @@ class Mollie(HttpProvider):
         """List balance transactions. Each deduction other than a fee becomes a separate movement."""
         path, movements = f"{_BALANCE}/transactions", list[Movement]()
         query = _page_from(after) | {"limit": _TRANSACTIONS_PAGE_SIZE if after else 1} | _mode(account)
-        page = await self._http.ask("GET", path, _books_secret(account), _Transactions, query=query)
+        page = await self._http.request("GET", path, _access_token(account), _Transactions, query=query)
         for item in page.embedded.get("balance_transactions", ()):
             if _ms(item.created_at) < since_ms:
                 return Page(movements)
             context = item.context or {}
             # Mollie documents the context both with and without a level that is named after the type.
-            payment_id = await self._payment_of(account, _text(context.get(item.type, context), "paymentId"))
+            payment_id = await self._payment_of(
+                account, _first_string(context.get(item.type, context), "paymentId")
+            )
             movements += _movements(item, payment_id)
         return Page(movements, page.links.start)
 
@@ -429,17 +441,17 @@ class Mollie(HttpProvider):
         if not mollie_id:
             return ""
         try:
-            paid = await self._http.ask("GET", f"/v2/payments/{mollie_id}", account.secret, _Payment)
+            paid = await self._http.request("GET", f"/v2/payments/{mollie_id}", account.secret, _Payment)
         except Rejected:  # it belongs to another profile of the organization
             return ""
-        return _text(paid.metadata, "payment")
+        return _first_string(paid.metadata, "payment")
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
         """List paid payments, newest first. Mollie has no date filter, so paging stops before `since_ms`."""
         query = _page_from(after)
-        page = await self._http.ask("GET", "/v2/payments", account.secret, _Payments, query=query)
+        page = await self._http.request("GET", "/v2/payments", account.secret, _Payments, query=query)
         listed = page.embedded.payments
         known = [
             _known_payment(payment)
@@ -517,13 +529,13 @@ def _payment(payment: _Payment) -> ProviderPayment:
     )
 
 
-def _text(fields: object, *names: str) -> str:
+def _first_string(fields: object, *names: str) -> str:
     """Return the first non-empty string among these fields. Other shops' metadata need not be an object."""
     values = [fields.get(name) for name in names] if isinstance(fields, dict) else []
     return next((value for value in values if isinstance(value, str) and value), "")
 
 
-def _books_secret(account: ProviderAccount) -> str:
+def _access_token(account: ProviderAccount) -> str:
     if not account.books_secret:
         raise Rejected("Mollie shows payouts only to an access token of the organization")
     return account.books_secret
@@ -557,7 +569,7 @@ def _known_payment(payment: _Payment) -> KnownPayment:
     status = _payment(payment)
     return KnownPayment(
         payment.id,
-        _text(payment.metadata, "payment"),
+        _first_string(payment.metadata, "payment"),
         status.paid_minor,
         status.refunded_minor,
         payment.amount.currency,
@@ -566,15 +578,15 @@ def _known_payment(payment: _Payment) -> KnownPayment:
         reference=status.reference,
         return_url=payment.return_url or "",
         title=payment.description or "",
-        payer_name=_text(payment.details, "consumerName", "cardHolder"),
-        payer_email=_text(payment.address, "email"),
+        payer_name=_first_string(payment.details, "consumerName", "cardHolder"),
+        payer_email=_first_string(payment.address, "email"),
     )
 
 
 def _refund(refund: _Refund) -> ProviderRefund:
     state, our_refund_id = (
         _REFUND_STATES.get(refund.status, RefundState.ON_ITS_WAY),
-        _text(refund.metadata, "refund"),
+        _first_string(refund.metadata, "refund"),
     )
     amount_minor, is_queued = _minor(refund.amount), refund.status == "queued"
     return ProviderRefund(refund.id, state, "", amount_minor, our_refund_id, _ms(refund.created), is_queued)

@@ -138,7 +138,7 @@ class _Balances(msgspec.Struct):
 
 
 class _Charge(msgspec.Struct):
-    balance_transaction: _Movement | str | None = None
+    balance_transaction: _BalanceTransaction | str | None = None
     disputed: bool = False
     amount_refunded: int = 0
 
@@ -208,7 +208,7 @@ class _Source(msgspec.Struct):
     payment_intent: str | None = None
 
 
-class _Movement(msgspec.Struct):
+class _BalanceTransaction(msgspec.Struct):
     fee: int
     currency: str
     id: str = ""
@@ -219,8 +219,8 @@ class _Movement(msgspec.Struct):
     source: _Source | str | None = None
 
 
-class _Movements(msgspec.Struct):
-    data: list[_Movement]
+class _BalanceTransactions(msgspec.Struct):
+    data: list[_BalanceTransaction]
     has_more: bool = False
 
 
@@ -243,7 +243,7 @@ class _Dispute(msgspec.Struct):
     """A dispute. `amount` is in the payment's currency, and the balance transactions are in the account's."""
 
     amount: int = 0
-    balance_transactions: list[_Movement] = []
+    balance_transactions: list[_BalanceTransaction] = []
     status: str = ""
     evidence_details: _EvidenceDetails = _EvidenceDetails()
 
@@ -321,7 +321,7 @@ class Stripe(HttpProvider):
         async def create(methods: Sequence[str], key: str) -> _Session:
             fields = form | {f"payment_method_types[{number}]": name for number, name in enumerate(methods)}
             path = "/v1/checkout/sessions"
-            return await self._http.ask("POST", path, account.secret, _Session, key=key, form=fields)
+            return await self._http.request("POST", path, account.secret, _Session, key=key, form=fields)
 
         return _payment(await open_with_methods(create, opening, account.methods, "card"))
 
@@ -329,9 +329,11 @@ class Stripe(HttpProvider):
         """Fetch the session's current state, including the fee if the API key may read it."""
         path = f"/v1/checkout/sessions/{payment}"
         try:
-            session = await self._http.ask("GET", path, account.secret, _Session, query={"expand[]": _CHARGE})
+            session = await self._http.request(
+                "GET", path, account.secret, _Session, query={"expand[]": _CHARGE}
+            )
         except Rejected:
-            session = await self._http.ask("GET", path, account.secret, _Session)
+            session = await self._http.request("GET", path, account.secret, _Session)
         paid = _payment(session)
         return await self._with_dispute(account, paid, session.currency) if paid.disputed else paid
 
@@ -339,7 +341,7 @@ class Stripe(HttpProvider):
         """Expire the session. Stripe refuses that once it is complete."""
         path = f"/v1/checkout/sessions/{payment}/expire"
         try:
-            return _payment(await self._http.ask("POST", path, account.secret, _Session, form={}))
+            return _payment(await self._http.request("POST", path, account.secret, _Session, form={}))
         except Rejected:
             return await self.look(account, payment)
 
@@ -355,14 +357,14 @@ class Stripe(HttpProvider):
             "metadata[refund]": order.id,
         }
         key = refund_key(order)
-        created = await self._http.ask("POST", "/v1/refunds", account.secret, _Refund, key=key, form=form)
+        created = await self._http.request("POST", "/v1/refunds", account.secret, _Refund, key=key, form=form)
         return _refund(created, order.currency)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         refunds = list[ProviderRefund]()
         while True:
             query = {"payment_intent": reference} | _page_after(refunds[-1].id if refunds else "")
-            page = await self._http.ask("GET", "/v1/refunds", account.secret, _Refunds, query=query)
+            page = await self._http.request("GET", "/v1/refunds", account.secret, _Refunds, query=query)
             refunds += [_refund(refund, currency) for refund in page.data]
             if not (page.has_more and page.data):
                 return refunds
@@ -374,29 +376,29 @@ class Stripe(HttpProvider):
         """Test the key's required permissions and identify the account. Reading its name is optional."""
         for permission in _WRITE_PROBES:
             await self.probe(account, permission)
-        owner, secret = await self._owner(account), account.secret
+        owner, secret = await self._fetch_account(account), account.secret
         name = (owner.business_profile or _Profile()).name or ""
         return AccountFound(name, secret.startswith(_TEST_KEY_PREFIXES), secret.startswith("rk_"), owner.id)
 
-    async def _owner(self, account: ProviderAccount) -> _Account:
+    async def _fetch_account(self, account: ProviderAccount) -> _Account:
         try:
-            return await self._http.ask("GET", "/v1/account", account.secret, _Account)
+            return await self._http.request("GET", "/v1/account", account.secret, _Account)
         except (NotPermitted, Invalid):
             return _Account()
 
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
         query: dict[str, Any] = {"limit": 1}
         if permission is Permission.KEY:
-            await self._owner(account)
+            await self._fetch_account(account)
         elif permission is Permission.BALANCE:
             await self.balances(account)
             query["expand[]"] = "data.source"
         for resource in _READ_PROBES.get(permission, ()):
-            await self._http.ask("GET", f"/v1/{resource}", account.secret, _Anything, query=query)
+            await self._http.request("GET", f"/v1/{resource}", account.secret, _Anything, query=query)
         if permission in _WRITE_PROBES:
             path, form = _WRITE_PROBES[permission]
             with suppress(Invalid, Unavailable, OutcomeUnknown):  # only 401 and 403 mean that the key fails
-                await self._http.ask("POST", path, account.secret, _Anything, form=form)
+                await self._http.request("POST", path, account.secret, _Anything, form=form)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
@@ -412,11 +414,11 @@ class Stripe(HttpProvider):
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         query = _page_after(after)
-        page = await self._http.ask("GET", "/v1/payouts", account.secret, _Payouts, query=query)
+        page = await self._http.request("GET", "/v1/payouts", account.secret, _Payouts, query=query)
         return Page([_payout(payout) for payout in page.data], page.data[-1].id if page.has_more else "")
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        return _payout(await self._http.ask("GET", f"/v1/payouts/{payout}", account.secret, _Payout))
+        return _payout(await self._http.request("GET", f"/v1/payouts/{payout}", account.secret, _Payout))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
         """List the balance transactions in a payout, excluding the payout's own."""
@@ -429,7 +431,7 @@ class Stripe(HttpProvider):
         self, account: ProviderAccount, query: dict[str, Any], without: str | None = None
     ) -> Page[Movement]:
         path, query = "/v1/balance_transactions", query | {"expand[]": "data.source"}
-        page = await self._http.ask("GET", path, account.secret, _Movements, query=query)
+        page = await self._http.request("GET", path, account.secret, _BalanceTransactions, query=query)
         movements = [
             _movement(item, await self._payment_of(account, item.source))
             for item in page.data
@@ -438,7 +440,10 @@ class Stripe(HttpProvider):
         return Page(movements, page.data[-1].id if page.has_more else "")
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
-        balances, sums = await self._http.ask("GET", "/v1/balance", account.secret, _Balances), Counter[str]()
+        balances, sums = (
+            await self._http.request("GET", "/v1/balance", account.secret, _Balances),
+            Counter[str](),
+        )
         for part in (*balances.available, *balances.pending):
             sums[part.currency.upper()] += from_stripe(part.amount, part.currency.upper())
         return dict(sums)
@@ -454,9 +459,9 @@ class Stripe(HttpProvider):
         }
         path, expand = "/v1/checkout/sessions", {"expand[]": "data.payment_intent.latest_charge"}
         try:
-            page = await self._http.ask("GET", path, account.secret, _Sessions, query=query | expand)
+            page = await self._http.request("GET", path, account.secret, _Sessions, query=query | expand)
         except Rejected:
-            page = await self._http.ask("GET", path, account.secret, _Sessions, query=query)
+            page = await self._http.request("GET", path, account.secret, _Sessions, query=query)
         paid = [
             _known_payment(session)
             for session in page.data
@@ -475,7 +480,7 @@ class Stripe(HttpProvider):
         metadata = source.metadata or {}
         if source.object in ("dispute", "refund") and source.payment_intent and "payment" not in metadata:
             path = f"/v1/payment_intents/{source.payment_intent}"
-            metadata = (await self._http.ask("GET", path, account.secret, _Intent)).metadata
+            metadata = (await self._http.request("GET", path, account.secret, _Intent)).metadata
         return source.client_reference_id or metadata.get("payment", "")
 
     async def _with_dispute(
@@ -484,7 +489,7 @@ class Stripe(HttpProvider):
         """Return the payment with the cost, the deadline and the most urgent status of its disputes."""
         query = {"payment_intent": payment.reference, "limit": _PAGE_SIZE}
         try:
-            disputes = await self._http.ask("GET", "/v1/disputes", account.secret, _Disputes, query=query)
+            disputes = await self._http.request("GET", "/v1/disputes", account.secret, _Disputes, query=query)
         except Rejected:
             return replace(payment, dispute_status=DisputeStatus.UNKNOWN)
         withdrawn = sum(_withdrawn(dispute, currency) for dispute in disputes.data)
@@ -514,7 +519,7 @@ class Stripe(HttpProvider):
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
         """Return the state of the webhook endpoint for this URL, or None if there is none."""
         path, query = "/v1/webhook_endpoints", {"limit": _PAGE_SIZE}
-        listed = await self._http.ask("GET", path, account.secret, _Endpoints, query=query)
+        listed = await self._http.request("GET", path, account.secret, _Endpoints, query=query)
         matching = [endpoint for endpoint in listed.data if endpoint.url == url]
         enabled = [endpoint for endpoint in matching if endpoint.status == "enabled"]
         selected = {event for endpoint in enabled for event in endpoint.enabled_events}
@@ -532,7 +537,7 @@ class Stripe(HttpProvider):
         form = {"url": url, "description": "Veltrix"}
         form |= {f"enabled_events[{number}]": event for number, event in enumerate(_EVENTS)}
         return (
-            await self._http.ask("POST", "/v1/webhook_endpoints", account.secret, _Endpoint, form=form)
+            await self._http.request("POST", "/v1/webhook_endpoints", account.secret, _Endpoint, form=form)
         ).secret
 
 
@@ -561,7 +566,9 @@ def _payment(session: _Session) -> ProviderPayment:
     currency, intent, fee_minor = session.currency.upper(), session.payment_intent, None
     charge = intent.latest_charge if isinstance(intent, _Intent) else None
     balance = charge.balance_transaction if isinstance(charge, _Charge) else None
-    if isinstance(balance, _Movement) and balance.currency.upper() == currency:  # else the fee is converted
+    if (
+        isinstance(balance, _BalanceTransaction) and balance.currency.upper() == currency
+    ):  # else the fee is converted
         fee_minor = from_stripe(balance.fee, currency)
     return ProviderPayment(
         session.id,
@@ -573,7 +580,7 @@ def _payment(session: _Session) -> ProviderPayment:
         isinstance(charge, _Charge) and charge.disputed,
         refunded_minor=from_stripe(charge.amount_refunded, currency) if isinstance(charge, _Charge) else None,
         movements=(_movement(balance, default=MovementKind.PAYMENT),)
-        if isinstance(balance, _Movement)
+        if isinstance(balance, _BalanceTransaction)
         else (),
         is_test=None if session.livemode is None else not session.livemode,
     )
@@ -606,7 +613,7 @@ def _payout(payout: _Payout) -> Payout:
 
 
 def _movement(
-    transaction: _Movement, payment: str = "", default: MovementKind = MovementKind.OTHER
+    transaction: _BalanceTransaction, payment: str = "", default: MovementKind = MovementKind.OTHER
 ) -> Movement:
     currency, kind = transaction.currency.upper(), _KINDS.get(transaction.reporting_category, default)
     amount, fee = from_stripe(transaction.amount, currency), from_stripe(transaction.fee, currency)

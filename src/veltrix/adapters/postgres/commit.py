@@ -50,7 +50,7 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
     created = [registration for registration in changes.registrations if registration.version == 1]
     # Changed registrations may be in the table already.
     changed = [registration for registration in changes.registrations if registration.version > 1]
-    one_per_email = _strict_events(changes)
+    one_per_email = _one_per_email_by_event(changes)
     # Facts embed the same snapshots, so each is encoded only once.
     snapshots = {id(registration): encode_plain(registration) for registration in changes.registrations}
     return [
@@ -105,7 +105,7 @@ def _inconsistency(changes: Changes) -> str | None:
     return None
 
 
-def _strict_events(changes: Changes) -> dict[str, bool]:
+def _one_per_email_by_event(changes: Changes) -> dict[str, bool]:
     """Return, for each event in the batch, whether it allowed only one registration per e-mail address.
 
     This covers the batch only; the server also checks what the event allowed before.

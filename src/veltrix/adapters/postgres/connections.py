@@ -108,7 +108,7 @@ async def connect(settings: PostgresSettings, session: str, address: Address, ol
     async with asyncio.timeout(settings.connect_timeout_s):
         link = await open_link(settings, session, address)
         try:
-            await see_leading(link, oldest)
+            await require_primary(link, oldest)
         except BaseException:
             link.drop()
             raise
@@ -172,7 +172,7 @@ async def _require_session_pooling(link: Link, settings: PostgresSettings, sessi
         other.terminate()
 
 
-async def see_leading(link: Link, oldest: Age) -> None:
+async def require_primary(link: Link, oldest: Age) -> None:
     """Raise `NotPrimary` unless the server is a primary, and no older than `oldest`."""
     try:
         row = await link.connection.fetchrow(_WITH_SYSTEM)
@@ -276,7 +276,7 @@ async def _wait_until_primary(
             try:
                 async with asyncio.timeout(settings.connect_timeout_s):
                     link = link or await open_link(settings, session, address)
-                    await see_leading(link, oldest)
+                    await require_primary(link, oldest)
             except _TRANSIENT_ERRORS as error:
                 if monotonic() + _RETRY_S > deadline_s:
                     raise

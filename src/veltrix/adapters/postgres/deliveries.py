@@ -37,8 +37,8 @@ from veltrix.ports.notification.notices import (
     Bounce,
     Delivery,
     Notice,
+    NoticeFilter,
     NoticeStatus,
-    Wanted,
     account_target,
 )
 
@@ -130,7 +130,7 @@ WITH sent AS (
 _UNKNOWN_ATTEMPTS: Final = "SELECT count(*) FROM notification.attempts WHERE outcome = 'unknown'"
 
 
-def _call(function: str, parameters: int) -> str:
+def _function_call_sql(function: str, parameters: int) -> str:
     return f"SELECT * FROM notification.{function}({', '.join(f'${n + 1}' for n in range(parameters))})"
 
 
@@ -141,7 +141,7 @@ class PostgresDeliveries:
         self._postgres = postgres
         self._closed = False
 
-    async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
+    async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
         condition, values = _condition(wanted)
         query = (
             f"SELECT {_DELIVERY} FROM notification.notices WHERE ($1::bigint IS NULL OR place < $1) "
@@ -197,7 +197,9 @@ class PostgresDeliveries:
             *(wanted.since_ms, wanted.until_ms, wanted.held),
             *columns([notice_row(notice) for notice in notices], NOTICE_PARAMETERS),
         )
-        (row,) = await self._write_notices(_call("carry_out", 20 + NOTICE_PARAMETERS), values, notices)
+        (row,) = await self._write_notices(
+            _function_call_sql("carry_out", 20 + NOTICE_PARAMETERS), values, notices
+        )
         return Progress(*row)
 
     async def rewind(self, at: Progress, seq: int) -> bool:
@@ -238,7 +240,7 @@ class PostgresDeliveries:
     async def change_target(self, target: Target) -> bool:
         state = (target.name, target.state.value, target.since_ms, target.why)
         counts = (target.failures, target.opened, target.blocked_until_ms, target.version)
-        (row,) = await self._write(_call("change_target", 8), (*state, *counts))
+        (row,) = await self._write(_function_call_sql("change_target", 8), (*state, *counts))
         return bool(row[0])
 
     async def _read(self, query: str, *values: object) -> list[Any]:
@@ -293,9 +295,9 @@ def notice_row(notice: Notice) -> tuple[Any, ...]:
     )
 
 
-def _selected_by(action: AdminAction) -> Wanted:
+def _selected_by(action: AdminAction) -> NoticeFilter:
     """Return the filter for the notices that an admin action may change."""
-    notice_filter = replace(action.wanted or Wanted(), organizer=action.organizer)
+    notice_filter = replace(action.wanted or NoticeFilter(), organizer=action.organizer)
     if action.kind is not AdminActionKind.REPLAY:
         return replace(notice_filter, held=True)
     never_replayed = {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING}
@@ -304,7 +306,7 @@ def _selected_by(action: AdminAction) -> Wanted:
     return replace(notice_filter, statuses=statuses) if statuses else replace(notice_filter, ids=("",))
 
 
-def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
+def _condition(wanted: NoticeFilter) -> tuple[str, list[Any]]:
     """Convert the filter to an SQL condition and its values, which start at $3."""
     parts: list[str] = []
     values: list[Any] = []

@@ -83,7 +83,7 @@ _KEYS_OF: Final = """
 SELECT key_id FROM ledger.decisions
 WHERE person = $1 AND event = $2 AND "offset" < $3 AND key_id IS NOT NULL ORDER BY partition, "offset"
 """
-_UNUSED: Final = f"""
+_UNACCEPTED_WITH_KEYS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM ledger.decisions d
 WHERE {UNUSED} AND partition = $1 AND "offset" > $2 AND log_time_ms < $3 ORDER BY "offset" LIMIT $4
 """
@@ -161,7 +161,7 @@ class PostgresLedger(PostgresQueries):
             statement = with_reserved_seats(statement, len(parameters))
             parameters += columns(seats, 3)
         await self._postgres.write(lambda connection: connection.fetchval(statement, *parameters))
-        self._remember(changes)
+        self._cache_written_events(changes)
 
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
@@ -201,7 +201,7 @@ class PostgresLedger(PostgresQueries):
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
-        rows = await self._rows(_UNUSED, partition, after_offset, before_ms, limit)
+        rows = await self._rows(_UNACCEPTED_WITH_KEYS, partition, after_offset, before_ms, limit)
         return [decision_of(row) for row in rows]
 
     async def close(self) -> None:
@@ -211,7 +211,7 @@ class PostgresLedger(PostgresQueries):
     def _now_ms(self) -> int | None:
         return None if self._clock is None else self._clock.now_ms()
 
-    def _remember(self, changes: Changes) -> None:
+    def _cache_written_events(self, changes: Changes) -> None:
         """Cache the committed events, so that later batches need not send unchanged events again."""
         for row in changes.events:
             self._written[row.event.id] = row.event

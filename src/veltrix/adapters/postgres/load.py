@@ -127,10 +127,10 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
         if event.spec.hall is not None:
             state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))
         # People keep waiting when an event's waitlist is removed.
-        await _load_waiting(connection, _WAITING, -1, state, state.load_waitlisted)
-        await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
+        await _load_in_pages(connection, _WAITING, -1, state, state.load_waitlisted)
+        await _load_in_pages(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
-            await _load_waiting(connection, _ENTRIES, -1, state, state.add_entries)
+            await _load_in_pages(connection, _ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
 
 
@@ -145,7 +145,7 @@ async def _load_unpaid(connection: Connection, state: EventState) -> None:
         before = page[-1][0]
 
 
-async def _load_waiting(
+async def _load_in_pages(
     connection: Connection,
     query: str,
     after: int | str,

@@ -39,21 +39,22 @@ _JOB_PARAMETERS: Final = 8
 _LIMIT_PARAMETERS: Final = 5
 
 
-def _call(function: str, parameters: int) -> str:
+def _function_call_sql(function: str, parameters: int) -> str:
     return f"notification.{function}({', '.join(f'${number + 1}' for number in range(parameters))})"
 
 
 _NOW: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _POSITION: Final = "SELECT seq FROM notification.positions WHERE partition = $1"
-_RECORD: Final = f"SELECT * FROM {_call('record', 3 + NOTICE_PARAMETERS + _JOB_PARAMETERS + 2)}"
+_RECORD: Final = f"SELECT * FROM {_function_call_sql('record', 3 + NOTICE_PARAMETERS + _JOB_PARAMETERS + 2)}"
 _CLAIM: Final = (
-    f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM {_call('claim', 10 + _LIMIT_PARAMETERS)}"
+    f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM "
+    f"{_function_call_sql('claim', 10 + _LIMIT_PARAMETERS)}"
 )
-_CORRECT_TIMES: Final = f"SELECT {_call('correct_times', 2)}"
-_FINISH: Final = f"SELECT {_call('finish', 12)}"
-_ADVANCE: Final = f"SELECT {_call('advance', 4 + NOTICE_PARAMETERS)}"
-_HOLD: Final = f"SELECT {_call('hold', 3)}"
-_RELEASE: Final = f"SELECT {_call('release', 1)}"
+_CORRECT_TIMES: Final = f"SELECT {_function_call_sql('correct_times', 2)}"
+_FINISH: Final = f"SELECT {_function_call_sql('finish', 12)}"
+_ADVANCE: Final = f"SELECT {_function_call_sql('advance', 4 + NOTICE_PARAMETERS)}"
+_HOLD: Final = f"SELECT {_function_call_sql('hold', 3)}"
+_RELEASE: Final = f"SELECT {_function_call_sql('release', 1)}"
 _HELD: Final = "SELECT count(*) FROM notification.notices WHERE status = 'unknown' AND due_ms IS NULL"
 _JOBS: Final = """
 SELECT partition, seq, organizer, event, kind, after_arrival, trace, expires_ms FROM notification.jobs

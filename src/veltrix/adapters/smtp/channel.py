@@ -120,7 +120,7 @@ class SmtpChannel:
                 return Attempt(Sent.NOT_SENT, "the channel is closed", own_fault=True)
             return await self._send(mail, deadline_s)
         finally:
-            self._pass_on()
+            self._release_slot()
 
     async def fault(self) -> str:
         """Test connecting and logging in. Return the error message, or "" on success."""
@@ -174,12 +174,12 @@ class SmtpChannel:
             return await waiter
         except asyncio.CancelledError:
             if not waiter.cancelled() and waiter.result():  # it was granted just now
-                self._pass_on()
+                self._release_slot()
             raise
         finally:
             timer.cancel()
 
-    def _pass_on(self) -> None:
+    def _release_slot(self) -> None:
         """Give a free connection slot to the mail that has waited longest."""
         while self._waiters:
             waiter = self._waiters.popleft()
@@ -232,7 +232,7 @@ class SmtpChannel:
             hostname=self._host,
             port=self._port if self._open_socket is None else None,
             local_hostname=self._hello_name,
-            timeout=_left_s(deadline_s),
+            timeout=_remaining_s(deadline_s),
             use_tls=self._security is Security.TLS,
             start_tls=self._security is Security.STARTTLS,
             tls_context=self._tls_context,
@@ -456,7 +456,7 @@ def _code(reply: SmtpReply) -> int | None:
     return reply.code if reply.code > 0 else None
 
 
-def _left_s(deadline_s: float) -> float:
+def _remaining_s(deadline_s: float) -> float:
     return max(0.1, deadline_s - asyncio.get_running_loop().time())
 
 

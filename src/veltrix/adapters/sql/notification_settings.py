@@ -20,7 +20,7 @@ from veltrix.adapters.sql.tables import Run, Tables, placeholders, row_placehold
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.notices import Wanted
+from veltrix.ports.notification.notices import NoticeFilter
 from veltrix.ports.notification.settings import (
     Endpoint,
     NoticeTemplate,
@@ -104,7 +104,7 @@ payload.
 The address "" matches mails that have neither `addresses` nor a `target`.
 """
 _COUNTED: Final = ("endpoints", "secrets", "suppressions", "templates", "orders")
-_filter_decoder: Final = msgspec.json.Decoder(Wanted)
+_filter_decoder: Final = msgspec.json.Decoder(NoticeFilter)
 T = TypeVar("T")
 
 

@@ -202,7 +202,7 @@ def statements_of(
     these commands was already decided. `now_ms` is the ledger's clock, and `steady_ms` the clock that times
     holds. An inconsistent batch (see `fault_of`) is rejected, but a fenced owner gets `Fenced` first.
     """
-    one_per_email_events = _strict_events(connection, changes, written)
+    one_per_email_events = _one_per_email_event_ids(connection, changes, written)
     snapshots = _snapshots(changes)
     parts = (
         _decisions(changes, now_ms),
@@ -396,7 +396,7 @@ def fault_of(changes: Changes) -> str:
     return ""
 
 
-def _strict_events(
+def _one_per_email_event_ids(
     connection: sqlite3.Connection, changes: Changes, written: Mapping[str, Event]
 ) -> set[str]:
     """Return the batch's events that allowed only one registration per e-mail address throughout."""

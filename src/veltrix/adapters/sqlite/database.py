@@ -107,7 +107,7 @@ class Database:
         self.kind = kind
         self.read_only = read_only
         self._synchronous = synchronous
-        self._stand_ins: list[str] = []
+        self._compatibility_views: list[str] = []
         if not read_only:
             _create_file(path)
         check_space(path.parent, limits.DATABASE_FREE_BYTES)
@@ -150,7 +150,7 @@ class Database:
             # Pages reach the WAL only at COMMIT, in the thread that also runs the checkpoints.
             connection.execute("PRAGMA cache_spill = OFF")
             connection.create_function("unpacked", 1, unpacked, deterministic=True)
-            for statement in self._stand_ins:
+            for statement in self._compatibility_views:
                 connection.execute(statement)
         except (sqlite3.Error, MemoryError) as error:
             connection.close()
@@ -177,7 +177,7 @@ class Database:
             )
         expected = layout(self.kind.schema)
         if self.read_only:
-            self._stand_ins = compatibility_views(connection, expected, self.kind.replaced)
+            self._compatibility_views = compatibility_views(connection, expected, self.kind.replaced)
         elif version != self.kind.version or upgrade_statements(connection, expected):
             self._upgrade(connection, expected)
 

@@ -49,8 +49,8 @@ from veltrix.ports.notification.notices import (
     Bounce,
     Delivery,
     Notice,
+    NoticeFilter,
     NoticeStatus,
-    Wanted,
     account_target,
 )
 from veltrix.ports.system import Clock
@@ -117,7 +117,7 @@ class SqliteDeliveries(FileStore):
         self._counts: Counter[str] | None = None
         self._holds: dict[int, int] = dict(self._writer.connection.execute("SELECT * FROM holds"))
 
-    async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
+    async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
         """Return matching notices, newest first. The scan runs in chunks, so that other tasks can run."""
         condition, values = _condition(wanted)
         deliveries: list[Delivery] = []
@@ -291,11 +291,11 @@ class SqliteDeliveries(FileStore):
             self._counts = counts
 
 
-def _only_failed(wanted: Wanted) -> bool:
+def _only_failed(wanted: NoticeFilter) -> bool:
     return bool(wanted.statuses) and wanted.statuses <= FAILED
 
 
-def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
+def _condition(wanted: NoticeFilter) -> tuple[str, list[Any]]:
     """Convert the filter to an SQL condition and its values."""
     parts: list[tuple[str, Any]] = []
     for column in ("organizer", "event", "registration", "kind"):
@@ -326,7 +326,7 @@ def _apply_page(
     connection: sqlite3.Connection, action: AdminAction, after: int, now_ms: int, deltas: StatusDeltas
 ) -> int:
     """Apply an action to the next page of notices. Return the position to resume after, or 0 when done."""
-    notice_filter = replace(action.wanted or Wanted(), organizer=action.organizer)
+    notice_filter = replace(action.wanted or NoticeFilter(), organizer=action.organizer)
     if action.kind is AdminActionKind.REPLAY:
         notice_filter = replace(
             notice_filter,

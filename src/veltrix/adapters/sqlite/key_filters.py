@@ -83,7 +83,7 @@ class LedgerKeyFilters:
 
     def __init__(self, blocks: Blocks, newest: UnindexedDecisions) -> None:
         self.blocks = blocks
-        self.newest = newest
+        self.unindexed = newest
         self._complete = False
         self._commands = self._people = self._repeat_holders = KeyFilter(1)
         self._load_task: asyncio.Task[None] | None = None
@@ -92,7 +92,7 @@ class LedgerKeyFilters:
         """Return the commands that may have been decided before."""
         return [command for command in commands if command in self._commands] if self._complete else commands
 
-    def holds(self, person: str) -> bool:
+    def may_hold_registration(self, person: str) -> bool:
         """Whether the person may have been given a registration."""
         return not self._complete or person in self._people
 
@@ -121,7 +121,7 @@ class LedgerKeyFilters:
                 self._add_person(decision.person)
         return possible_duplicates
 
-    async def read(self, snapshots: Snapshots) -> None:
+    async def reload(self, snapshots: Snapshots) -> None:
         """Start reloading the stored keys in the background, because another process may have written."""
         await self.close()
         with snapshots.now() as connection:
@@ -130,7 +130,7 @@ class LedgerKeyFilters:
         self._commands, self._people, self._repeat_holders = (KeyFilter(expected) for _ in range(3))
         # Read unindexed decisions now: they may move to a block that the task has already scanned.
         with snapshots.now() as connection:
-            for command, holder in self.newest.all(connection):
+            for command, holder in self.unindexed.all(connection):
                 if command:
                     self._commands.add(command)
                 else:

@@ -121,7 +121,7 @@ SELECT id, key_id FROM decisions
 WHERE id IN ({by_people_query("SELECT ?1 AS it", "?4", "?5")})
     AND event = ?2 AND id & {NUMBER_MASK} < ?3 ORDER BY id
 """
-_UNUSED: Final = f"""
+_UNACCEPTED_WITH_KEYS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
 WHERE {UNUSED} AND id BETWEEN ? AND ? AND log_time_ms < ? ORDER BY id LIMIT ?
 """
@@ -292,7 +292,7 @@ class SqliteLedger(SqliteQueries):
     ) -> list[Decision]:
         first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBER_MASK)
         with self._snapshots.now() as connection:
-            rows = connection.execute(_UNUSED, (first, last, before_ms, limit)).fetchall()
+            rows = connection.execute(_UNACCEPTED_WITH_KEYS, (first, last, before_ms, limit)).fetchall()
         return [decision_of(row) for row in rows]
 
     async def close(self) -> None:
@@ -306,7 +306,7 @@ class SqliteLedger(SqliteQueries):
     async def _reload_key_filters(self) -> None:
         """Start reloading the Bloom filters, under the write lock so that no commit's keys are missed."""
         async with self._require_writer().lock:
-            await self._key_filters.read(self._snapshots)
+            await self._key_filters.reload(self._snapshots)
 
     def _steady_ms(self) -> int:
         """Return the wall time at opening plus the monotonic time since then.

@@ -97,7 +97,7 @@ def first_decisions(
     """Return the first decision of each command that has already been decided."""
     if not commands:
         return {}
-    unindexed_ids = key_filters.newest.of_commands(connection, commands)
+    unindexed_ids = key_filters.unindexed.of_commands(connection, commands)
     rows = connection.execute(
         _DECIDED, (_json(commands), key_filters.blocks.as_json(connection), unindexed_ids)
     )
@@ -120,10 +120,10 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
         loaded.events[event_id] = state
         if event.spec.hall is not None:
             state.occupy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))
-        await _load_waiting(connection, _WAITING, -1, state, state.load_waitlisted)
-        await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
+        await _load_in_pages(connection, _WAITING, -1, state, state.load_waitlisted)
+        await _load_in_pages(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
-            await _load_waiting(connection, _ENTRIES, -1, state, state.add_entries)
+            await _load_in_pages(connection, _ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
 
 
@@ -139,7 +139,7 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
         await asyncio.sleep(0)
 
 
-async def _load_waiting(
+async def _load_in_pages(
     connection: sqlite3.Connection,
     query: str,
     after: int | str,
@@ -177,10 +177,10 @@ def _load_people(
     """Count the active registrations and tickets of each (event id, person) pair into `loaded.people`."""
     counts = {key: Person() for key in people}
     loaded.people.update(counts)
-    holders = {person for _, person in counts if key_filters.holds(person)}
+    holders = {person for _, person in counts if key_filters.may_hold_registration(person)}
     if not holders:
         return
-    unindexed_ids = key_filters.newest.of_people(connection, holders, holder=True)
+    unindexed_ids = key_filters.unindexed.of_people(connection, holders, holder=True)
     values = (_json(holders), key_filters.blocks.as_json(connection), unindexed_ids)
     for _, event, person, tickets in connection.execute(_PEOPLE, values):
         totals = counts.get((event, person))

@@ -28,7 +28,7 @@ from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record, check_re
 from veltrix.ports.system import Clock
 
 PARTITION_SHIFT: Final = 48
-_OFFSETS: Final = (1 << PARTITION_SHIFT) - 1
+_OFFSET_MASK: Final = (1 << PARTITION_SHIFT) - 1
 
 KIND = Kind("log", 0x56_4C_54_01, 1, "log")
 
@@ -135,7 +135,7 @@ class SqliteLog:
             tail = self._check_offset(partition, offset)
         if offset == tail.next_offset:
             return []
-        if tail.holds(offset):
+        if tail.is_cached_from(offset):
             return tail.slice(offset, max_records)
         return self._select(partition, offset, max_records)
 
@@ -246,18 +246,18 @@ class SqliteLog:
         first, last = self._reader.execute(
             "SELECT (SELECT min(id) FROM records WHERE id BETWEEN ?1 AND ?2), "
             "(SELECT max(id) FROM records WHERE id BETWEEN ?1 AND ?2)",
-            (low, low | _OFFSETS),
+            (low, low | _OFFSET_MASK),
         ).fetchone()
-        return Tail(0, 0) if last is None else Tail(first & _OFFSETS, (last & _OFFSETS) + 1)
+        return Tail(0, 0) if last is None else Tail(first & _OFFSET_MASK, (last & _OFFSET_MASK) + 1)
 
     def _select(self, partition: int, offset: int, max_records: int) -> list[LogRecord]:
         low = partition << PARTITION_SHIFT
         try:
-            rows = self._reader.execute(_SELECT, (low | offset, low | _OFFSETS, max_records))
+            rows = self._reader.execute(_SELECT, (low | offset, low | _OFFSET_MASK, max_records))
             records: list[LogRecord] = []
             size = 0
             for key, append_ms, value, trace, reply_to in islice(rows, max_records):
-                records.append(LogRecord(key & _OFFSETS, append_ms, value, trace, reply_to))
+                records.append(LogRecord(key & _OFFSET_MASK, append_ms, value, trace, reply_to))
                 size += len(value)
                 if size > limits.READ_BATCH_MAX_BYTES:
                     break

@@ -39,7 +39,7 @@ class Tail:
             if not waiter.done():
                 waiter.set_result(None)
 
-    def holds(self, offset: int) -> bool:
+    def is_cached_from(self, offset: int) -> bool:
         """Return whether all records from `offset` on are cached."""
         return offset >= self._start
 

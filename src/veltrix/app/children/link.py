@@ -72,11 +72,11 @@ class Link(asyncio.Protocol):
             self._flush()
             self._transport.close()
 
-    def tell(self, kind: str, value: Any) -> None:
+    def send(self, kind: str, value: Any) -> None:
         """Send a one-way message. Does nothing once the connection is lost."""
         self._enqueue((kind, 0, value))
 
-    def ask(self, kind: str, value: Any) -> asyncio.Future[Any]:
+    def request(self, kind: str, value: Any) -> asyncio.Future[Any]:
         """Send a request. The returned future has the response, the handler's error, or `Unavailable`."""
         future: asyncio.Future[Any] = self._loop.create_future()
         if self._transport is None:
@@ -167,7 +167,7 @@ class RemotePort:
     def __getattr__(self, method: str) -> Callable[..., Awaitable[Any]]:
         async def call(*args: Any, **options: Any) -> Any:
             content = pickled((self._name, method, args, options))
-            return unpickled(await self._link.ask("call", content))
+            return unpickled(await self._link.request("call", content))
 
         return call
 

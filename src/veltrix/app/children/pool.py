@@ -39,7 +39,7 @@ class Child:
         if self.serving:
             with suppress(TimeoutError, Unavailable):
                 async with asyncio.timeout(limits.METRICS_WAIT_S):
-                    self.values = _decode_values(await self.link.ask("values", None))
+                    self.values = _decode_values(await self.link.request("values", None))
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +98,7 @@ class Pool:
         children = list(self.children.values())
         for child in children:
             if child.serving:
-                child.link.tell("stop", None)
+                child.link.send("stop", None)
             else:  # it has no work yet, and may wait for a setup that never comes
                 child.link.close()
         if children:

@@ -73,19 +73,19 @@ class RemoteLog:
         for partition, appends in waiting.items():
             for start in range(0, len(appends), limits.APPEND_BATCH_MAX):
                 batch = appends[start : start + limits.APPEND_BATCH_MAX]
-                response = self._link.ask(
+                response = self._link.request(
                     "append", (partition, [(value, trace) for value, trace, _ in batch])
                 )
                 response.add_done_callback(partial(_resolve_appends, partition, batch))
 
     async def bounds(self, partition: int) -> tuple[int, int]:
         """Return the partition's first offset and its next offset to write."""
-        first, next_offset = await self._link.ask("bounds", partition)
+        first, next_offset = await self._link.request("bounds", partition)
         return first, next_offset
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Read records through the main process, for erasures and histories."""
-        rows = await self._link.ask("read", (partition, offset, max_records, wait_s))
+        rows = await self._link.request("read", (partition, offset, max_records, wait_s))
         return [LogRecord(*row) for row in rows]
 
     async def close(self) -> None:
@@ -146,7 +146,7 @@ class _HttpProcess:
             "status": lambda content: self._update_status(unpickled(content)),
         }
         link = await connect_to_parent(connection, handlers, self._metrics, self._stop)
-        setup: Setup = unpickled(await link.ask("setup", None))
+        setup: Setup = unpickled(await link.request("setup", None))
         logging = setup.config.logging
         configure(logging.level, logging.format, sys.stderr)
         async with AsyncExitStack() as stack:
@@ -169,8 +169,8 @@ class _HttpProcess:
             settings,
             processes=setup.share,
             rate_times=self._times,
-            metrics_page=lambda accept: link.ask("metrics", accept),
-            hot_events=lambda: _unpickled(link.ask("hot_events", None)),
+            metrics_page=lambda accept: link.request("metrics", accept),
+            hot_events=lambda: _unpickled(link.request("hot_events", None)),
         )
         ports = await _open_ports(link, setup, self._feed, self._replies, stack)
         tracer = tracer_of(config, "embedded", ports.clock, ports.entropy, metrics, stack)
@@ -179,7 +179,7 @@ class _HttpProcess:
         await service.start()
         app = with_cors(service.app, config.http.allowed_origins)
         async with serve_http(app, self._listeners, config.http.backlog, metrics, connections):
-            link.tell("serving", None)
+            link.send("serving", None)
             await self._stop.wait()
             await service.stop()
 

@@ -224,27 +224,27 @@ class HttpProcesses:
         child = self._pool.children.get(address)
         if child is not None:
             self._commands[address].remove(len(replies))
-            child.link.tell("replies", self._facts.replies(address, replies))
+            child.link.send("replies", self._facts.replies(address, replies))
 
     async def _publish(self, feed: Feed) -> None:
         """Forward published facts to the children. A slow child is skipped, and later notices the gap."""
         async for batch in feed.subscribe():
             for child in self._notice_children():
                 if child.link.unsent_bytes < _UNSENT_MAX_BYTES:
-                    child.link.tell("held", self.held)
+                    child.link.send("held", self.held)
             recipients = [
                 child for child in self._all_children() if child.link.unsent_bytes < _UNSENT_MAX_BYTES
             ]
             contents = self._facts.published(batch, [child.address for child in recipients])
             for child, content in zip(recipients, contents, strict=True):
-                child.link.tell("facts", content)
+                child.link.send("facts", content)
 
     async def _broadcast_status(self, resources: ParentResources) -> None:
         while True:
             await asyncio.sleep(_STATUS_INTERVAL_S)
             content = pickled(resources.status())
             for child in self._pool.children.values():
-                child.link.tell("status", content)
+                child.link.send("status", content)
 
     async def _metrics(self, accept: str) -> tuple[bytes, str]:
         """Render the summed metrics of all processes, and return the body and its content type."""

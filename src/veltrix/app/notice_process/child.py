@@ -59,7 +59,7 @@ async def _run(connection: int) -> None:
         "held": lambda count: held.update(count, time.monotonic()),
     }
     link = await connect_to_parent(connection, handlers, metrics, stop)
-    config, port = unpickled(await link.ask("setup", None))
+    config, port = unpickled(await link.request("setup", None))
     configure(config.logging.level, config.logging.format, sys.stderr)
 
     def remote(name: str) -> Any:
@@ -81,7 +81,7 @@ async def _run(connection: int) -> None:
         )
         await service.start()
         async with monitored_event_loop(metrics):
-            link.tell("serving", None)
+            link.send("serving", None)
             await stop.wait()
             await service.stop()
 

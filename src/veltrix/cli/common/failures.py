@@ -177,7 +177,7 @@ def _from_database_message(text: str) -> Failure | None:
     return None
 
 
-def report(error: BaseException, arguments: list[str]) -> Path | None:
+def write_crash_report(error: BaseException, arguments: list[str]) -> Path | None:
     """Write a crash report to a file and return its path; None if that fails.
 
     E-mail addresses, links and keys are masked, so that the file can be shared.
@@ -223,7 +223,7 @@ def print_failure(failure: Failure) -> None:
 
 def print_crash(error: BaseException, arguments: list[str]) -> None:
     """Print a short message with the path of the crash report, and the traceback if configured."""
-    path = report(error, arguments)
+    path = write_crash_report(error, arguments)
     where = f"A report is in {path}" if path else "No report could be written"
     name = f"{type(error).__module__}.{type(error).__qualname__}".removeprefix("builtins.")
     print_failure(Failure(f"Unexpected error ({name}). {where}"))

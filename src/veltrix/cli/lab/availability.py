@@ -112,7 +112,7 @@ def _percent(share: float) -> str:
     return f"{math.floor(share * 1e6) / 1e4:.4f} %"  # round down, to never overstate availability
 
 
-def _monthly(outcome: Outcome, count: float) -> str:
+def _format_per_month(outcome: Outcome, count: float) -> str:
     return f"{count / outcome.months:,.1f}"
 
 
@@ -135,18 +135,22 @@ def _summary_table(outcomes: Rows, months: float, runs: int) -> Table:
         *(profile.title for profile, _ in outcomes),
     )
     lines = {
-        "commands": [_monthly(outcome, outcome.commands) for _, outcome in outcomes],
+        "commands": [_format_per_month(outcome, outcome.commands) for _, outcome in outcomes],
         "accepted (objective 99.99 %)": [_percent(outcome.accepted) for _, outcome in outcomes],
         "accepted, and decided within 1 s (99.9 %)": [_percent(outcome.in_time) for _, outcome in outcomes],
         "journeys without an error page (99.99 %)": [_percent(outcome.completed) for _, outcome in outcomes],
-        "journeys that waited": [_monthly(outcome, outcome.journeys_delayed) for _, outcome in outcomes],
-        "told later than 60 s after": [_monthly(outcome, outcome.told_late) for _, outcome in outcomes],
-        "failures": [_monthly(outcome, outcome.failures) for _, outcome in outcomes],
+        "journeys that waited": [
+            _format_per_month(outcome, outcome.journeys_delayed) for _, outcome in outcomes
+        ],
+        "told later than 60 s after": [
+            _format_per_month(outcome, outcome.told_late) for _, outcome in outcomes
+        ],
+        "failures": [_format_per_month(outcome, outcome.failures) for _, outcome in outcomes],
         "longest stop (min)": [f"{outcome.longest_s / 60:.1f}" for _, outcome in outcomes],
-        "acknowledged, then lost": [_monthly(outcome, outcome.lost) for _, outcome in outcomes],
-        "carried out twice": [_monthly(outcome, outcome.doubled) for _, outcome in outcomes],
-        "wrong notices": [_monthly(outcome, outcome.wrong_notices) for _, outcome in outcomes],
-        "requests that timed out": [_monthly(outcome, outcome.timed_out) for _, outcome in outcomes],
+        "acknowledged, then lost": [_format_per_month(outcome, outcome.lost) for _, outcome in outcomes],
+        "carried out twice": [_format_per_month(outcome, outcome.doubled) for _, outcome in outcomes],
+        "wrong notices": [_format_per_month(outcome, outcome.wrong_notices) for _, outcome in outcomes],
+        "requests that timed out": [_format_per_month(outcome, outcome.timed_out) for _, outcome in outcomes],
     }
     for name, values in lines.items():
         table.add_row(name, *values)

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from veltrix.lab.rehearsal.rehearse import Rehearsal
     from veltrix.lab.rehearsal.report import Result
 
-Names = Annotated[
+FaultNames = Annotated[
     list[str] | None,
     typer.Option(
         "--fault", metavar="NAME", help="Fault to inject; may be repeated.  [default: all that fit]"
@@ -49,8 +49,8 @@ Processing = Annotated[
     ),
 ]
 Keep = Annotated[bool, typer.Option("--keep", help="Keep the cluster running afterwards.")]
-Again = Annotated[bool, typer.Option("--more", help="Add to the previous results in the directory.")]
-Snippet = Annotated[
+AppendResults = Annotated[bool, typer.Option("--more", help="Add to the previous results in the directory.")]
+MarkdownFile = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE", help="Write the table to this Markdown file, between its marks if it has them."
@@ -61,7 +61,7 @@ Remark = Annotated[str, typer.Option(metavar="TEXT", help="Note on hardware and 
 
 @cluster_app.command("rehearse")
 def rehearse(  # noqa: PLR0913 - one parameter per CLI option
-    fault: Names = None,
+    fault: FaultNames = None,
     *,
     repeat: Repeat = 1,
     profile: Annotated[
@@ -74,8 +74,8 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     processing: Processing = 0,
     directory: Directory = DEFAULT_DIRECTORY,
     keep: Keep = False,
-    more: Again = False,
-    markdown: Snippet = None,
+    more: AppendResults = False,
+    markdown: MarkdownFile = None,
     remark: Remark = "",
     as_json: Json = False,
 ) -> None:

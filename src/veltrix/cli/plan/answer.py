@@ -49,7 +49,7 @@ _SAVED_CLUSTER_FIELDS: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class PlanOptions:
     """The options of `veltrix plan`."""
 
     people: int
@@ -68,7 +68,7 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class PlanResult:
     """A prediction with the inputs that it is based on."""
 
     situation: Situation
@@ -77,7 +77,9 @@ class Answer:
     prediction: Prediction
 
 
-def answer(config: Config, options: Question, rehearsed: Path, *, calibrate: bool, keep: bool) -> Answer:
+def forecast(
+    config: Config, options: PlanOptions, rehearsed: Path, *, calibrate: bool, keep: bool
+) -> PlanResult:
     """Validate the options, calibrate if necessary, and predict. Raises `Failure`.
 
     `rehearsed` is the directory with the results of fault tests. `calibrate` forces a new measurement, and
@@ -95,14 +97,14 @@ def answer(config: Config, options: Question, rehearsed: Path, *, calibrate: boo
         signal.SIGTERM, signal.default_int_handler
     )  # the measured platform must stop too
     try:
-        return run_on_fast_loop(_answer(config, options, rehearsed, calibrate=calibrate, keep=keep))
+        return run_on_fast_loop(_run_prediction(config, options, rehearsed, calibrate=calibrate, keep=keep))
     finally:
         signal.signal(signal.SIGTERM, previous_handler)
 
 
-async def _answer(
-    config: Config, options: Question, rehearsed: Path, *, calibrate: bool, keep: bool
-) -> Answer:
+async def _run_prediction(
+    config: Config, options: PlanOptions, rehearsed: Path, *, calibrate: bool, keep: bool
+) -> PlanResult:
     situation = await _situation(config, options)
     with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
         recovery = recovery_in(rehearsed)
@@ -126,7 +128,7 @@ async def _answer(
         )
         if calibration != saved:
             await save_calibration(store, calibration)
-    return Answer(situation, setup, calibration, predict(situation, calibration, setup))
+    return PlanResult(situation, setup, calibration, predict(situation, calibration, setup))
 
 
 @contextmanager
@@ -149,7 +151,7 @@ def _what_if(setup: Setup, options: Mapping[str, Any]) -> Setup:
     return replace(setup, **options)
 
 
-async def _situation(config: Config, options: Question) -> Situation:
+async def _situation(config: Config, options: PlanOptions) -> Situation:
     situation, arrival = Situation(people=options.people, seats=0), None
     if options.event is not None or options.like is not None:
         if not store_exists(config, "ledger.db"):

@@ -14,7 +14,7 @@ import msgspec
 from rich.table import Table
 
 from veltrix.cli.common.output import print_json, print_table, print_text
-from veltrix.cli.plan.answer import Answer
+from veltrix.cli.plan.answer import PlanResult
 from veltrix.domain import limits
 from veltrix.planning.inputs import DrawState, Situation
 from veltrix.planning.results import (
@@ -72,16 +72,16 @@ _SLOW_STAGES: Final = {WaitKind.PAYMENT: "the payment provider", WaitKind.MAIL: 
 _GIB: Final = 2**30
 
 
-def print_as_json(result: Answer) -> None:
+def print_as_json(result: PlanResult) -> None:
     """Print the prediction with everything that it is based on."""
     inputs = {"situation": result.situation, "setup": result.setup, "calibration": result.calibration}
     prediction = {"holds": result.prediction.holds, **msgspec.to_builtins(result.prediction)}
     print_json(prediction | msgspec.to_builtins(inputs))
 
 
-def print_as_text(result: Answer) -> None:
+def print_as_text(result: PlanResult) -> None:
     prediction = result.prediction
-    print_text(_verdict(result) + "\n")
+    print_text(_describe_verdict(result) + "\n")
     table = Table("", "likely", "range", box=None)
     for row in _rows(prediction, result.situation):
         table.add_row(*row)
@@ -97,15 +97,15 @@ def print_as_text(result: Answer) -> None:
         print_text(
             "Some ranges are wide: near the server's limit, a little speed decides how long queues get."
         )
-    print_text(f"\n{_failure(prediction.failure)}\n")
-    if draw := _draw(result):
+    print_text(f"\n{_describe_failure(prediction.failure)}\n")
+    if draw := _describe_draw(result):
         print_text(f"{draw}\n")
     for number, change in enumerate(prediction.changes, 1):
-        print_text(f"{number}. {_change(change, prediction)}")
-    print_text(("\n" if prediction.changes else "") + _basis(result))
+        print_text(f"{number}. {_describe_change(change, prediction)}")
+    print_text(("\n" if prediction.changes else "") + _describe_basis(result))
 
 
-def _durations(*times_s: float) -> list[str]:
+def _format_durations(*times_s: float) -> list[str]:
     """Format durations with coarse rounding, all in the unit that suits the shortest."""
     least_s = min(times_s)
     unit, unit_s = ("s", 1) if least_s < 119.5 else ("min", 60) if least_s < 7_200 else ("h", 3_600)
@@ -114,11 +114,11 @@ def _durations(*times_s: float) -> list[str]:
 
 def _estimate(time_s: Range) -> tuple[str, str]:
     """Return the likely time and its range."""
-    low, likely, high = _durations(time_s.low, time_s.likely, time_s.high)
+    low, likely, high = _format_durations(time_s.low, time_s.likely, time_s.high)
     return likely, f"{low.split()[0]} to {high}" if low != high else high
 
 
-def _verdict(result: Answer) -> str:
+def _describe_verdict(result: PlanResult) -> str:
     prediction, trouble = result.prediction, result.prediction.trouble
     if trouble is None:
         likely, span = _estimate(prediction.total_wait_s)
@@ -172,11 +172,11 @@ def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, s
         yield timed("last mail", prediction.mailed_s)
 
 
-def _failure(failure: Failure) -> str:
+def _describe_failure(failure: Failure) -> str:
     def source(*, is_rehearsed: bool) -> str:
         return "rehearsed here" if is_rehearsed else "from the manual"
 
-    process, node = _durations(failure.process_s, failure.node_s or failure.process_s)
+    process, node = _format_durations(failure.process_s, failure.node_s or failure.process_s)
     if failure.node_s is None:
         return (
             f"If Veltrix crashes at the worst moment, people wait about {process} longer, and no accepted "
@@ -192,10 +192,10 @@ def _failure(failure: Failure) -> str:
 
 def _after_and_before(after_s: float, before_s: Range) -> tuple[str, str]:
     """Format the duration after a suggested change, and the current duration as the table shows it."""
-    return _durations(after_s, before_s.low)[0], _estimate(before_s)[0]
+    return _format_durations(after_s, before_s.low)[0], _estimate(before_s)[0]
 
 
-def _change(change: Change, prediction: Prediction) -> str:
+def _describe_change(change: Change, prediction: Prediction) -> str:
     value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
     text = _CHANGES[change.kind].format(value=value, processes=change.processes)
     metric, before_s = "an answer takes up to", prediction.longest_wait_s
@@ -211,7 +211,7 @@ def _change(change: Change, prediction: Prediction) -> str:
     )
 
 
-def _draw(result: Answer) -> str:
+def _describe_draw(result: PlanResult) -> str:
     """Return a note about the event's draw, a suggestion to use a draw, or an empty string."""
     situation, prediction, draw = result.situation, result.prediction, result.prediction.with_draw
     if situation.draw is DrawState.PENDING:
@@ -227,7 +227,7 @@ def _draw(result: Answer) -> str:
     return text if prediction.holds else f"{text} {_VERDICT_AFTER_CHANGE[draw.verdict]}"
 
 
-def _basis(result: Answer) -> str:
+def _describe_basis(result: PlanResult) -> str:
     setup, day = result.setup, datetime.fromtimestamp(result.calibration.measured_ms / 1000, UTC).date()
     setup_summary = (
         f"cores: {setup.cores:,}, HTTP processes: {setup.http_processes:,}, TLS: {setup.tls}, "

@@ -38,8 +38,8 @@ def render_frame(frame: Frame, title: str) -> RenderableType:
     parts += [_services(frame), Text(), _throughput(frame)]
     parts += [Text(), _partitions(frame)]
     if frame.hot_events:
-        parts += [Text(), _hot(frame)]
-    parts += [Text(), _bounds(frame), Text(), _incidents(frame)]
+        parts += [Text(), _busiest_events(frame)]
+    parts += [Text(), _resource_limits(frame), Text(), _incidents(frame)]
     return Group(*parts)
 
 
@@ -78,7 +78,7 @@ def _services(frame: Frame) -> Table:
             Text(row["name"]),
             Text(_display_text(row["state"]), style=_STATES[row["state"]]),
             "" if row["cpu"] is None else f"{row['cpu']:.0%}",
-            _size(row["memory_bytes"]),
+            _format_size(row["memory_bytes"]),
             "" if row["partitions"] is None else f"{row['partitions']:g}",
             "" if row["lease_s"] is None else f"{row['lease_s']:.1f} s",
             Text(_display_text(row["why"])),
@@ -94,7 +94,8 @@ def _throughput(frame: Frame) -> Table:
         times.add_column(_display_text(name), justify="left" if name == "latency" else "right")
     for percentile in ("p50", "p99"):
         times.add_row(
-            percentile, *(_time(percentiles[percentile]) for percentiles in frame.latencies.values())
+            percentile,
+            *(_format_duration(percentiles[percentile]) for percentiles in frame.latencies.values()),
         )
     waiting = {name: value for name, value in frame.notices.items() if value}
     counts = ", ".join(f"{name} {value:,.0f}" for name, value in waiting.items() if not name.endswith("_s"))
@@ -103,14 +104,18 @@ def _throughput(frame: Frame) -> Table:
     layout.add_row(table)
     layout.add_row(times)
     if frame.notices:
-        layout.add_row(Text(f"notices: {counts or 'none'}; the oldest pending one is {_time(oldest)} old"))
+        layout.add_row(
+            Text(f"notices: {counts or 'none'}; the oldest pending one is {_format_duration(oldest)} old")
+        )
     if ages := frame.money["oldest_due_s"]:
-        due = ", ".join(f"{kind} {_time(age_s)}" for kind, age_s in ages.items() if age_s >= LATE_S)
+        due = ", ".join(
+            f"{kind} {_format_duration(age_s)}" for kind, age_s in ages.items() if age_s >= LATE_S
+        )
         layout.add_row(Text(f"oldest due work: {due or 'none'}"))
         layout.add_row(
             Text(
                 f"money: {frame.money['refunds_unresolved']:,.0f} failed refunds are unresolved; "
-                f"the journal is {_time(frame.money['journal_lag_s'])} behind"
+                f"the journal is {_format_duration(frame.money['journal_lag_s'])} behind"
             )
         )
     return layout
@@ -129,7 +134,7 @@ def _partitions(frame: Frame) -> Table:
             row["partition"],
             Text(row["owner"] or "none", style="" if row["owner"] else "bold red"),
             f"{row['undecided']:,.0f}",
-            Text(_time(row["oldest_s"]), style="yellow" if late else ""),
+            Text(_format_duration(row["oldest_s"]), style="yellow" if late else ""),
             f"{row['unpublished']:,.0f}",
             "" if row["per_second"] is None else f"{row['per_second']:,.1f}",
             "" if row["next_offset"] is None else f"{row['next_offset']:,.0f}",
@@ -139,7 +144,7 @@ def _partitions(frame: Frame) -> Table:
     return table
 
 
-def _hot(frame: Frame) -> Table:
+def _busiest_events(frame: Frame) -> Table:
     table = _table("hot event", ">per second", ">commands", ">accepted", ">refused")
     for row in frame.hot_events:
         table.add_row(
@@ -153,7 +158,7 @@ def _hot(frame: Frame) -> Table:
 _COUNTS: Final = ("commands", "accepted", "refused")
 
 
-def _bounds(frame: Frame) -> RenderableType:
+def _resource_limits(frame: Frame) -> RenderableType:
     if not frame.bounds:
         return Text("limits: no limited resource is in use", style="dim")
     table = _table("resource", "process", ">in use", ">limit", ">usage")
@@ -175,11 +180,11 @@ def _incidents(frame: Frame) -> RenderableType:
     return table
 
 
-def _size(size: Any) -> str:
+def _format_size(size: Any) -> str:
     return "" if size is None else f"{size / 1024**2:,.0f} MiB"
 
 
-def _time(seconds: float | None) -> str:
+def _format_duration(seconds: float | None) -> str:
     if seconds is None:
         return "–"
     if seconds < 1:

@@ -123,8 +123,8 @@ class View:
             {name: _rate(comparable, metric, labels) for name, metric, labels in RATES},
             {name: _quantiles(comparable, metric) for name, metric in LATENCIES},
             partitions,
-            _bounds(pages),
-            _hot(pages),
+            _resource_limits(pages),
+            _busiest_events(pages),
             _notices(pages),
             list(self.incidents),
             problems(pages, partitions),
@@ -257,7 +257,7 @@ def _empty_partition_row(partition: str) -> dict[str, Any]:
             "next_offset": None, "per_second": None}  # fmt: skip
 
 
-def _bounds(pages: Sequence[Page]) -> list[dict[str, Any]]:
+def _resource_limits(pages: Sequence[Page]) -> list[dict[str, Any]]:
     """Return the limited resources that are in use, highest utilization first."""
     rows = []
     for page in pages:
@@ -270,7 +270,7 @@ def _bounds(pages: Sequence[Page]) -> list[dict[str, Any]]:
     return sorted(rows, key=lambda row: -row["share"])
 
 
-def _hot(pages: Sequence[Page]) -> list[dict[str, Any]]:
+def _busiest_events(pages: Sequence[Page]) -> list[dict[str, Any]]:
     """Return the ten busiest events, preferring the processing service's counts if it reports any."""
     deciding = [page for page in pages if "veltrix_decisions_total" in page.samples]
     total: dict[str, dict[str, Any]] = {}

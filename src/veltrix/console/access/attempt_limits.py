@@ -15,7 +15,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
 _NO_ORGANIZER: Final = "-"  # no organizer has this name
-_TRIES: Final = 10
+_WRITE_ATTEMPTS_MAX: Final = 10
 _WINDOW_MS: Final = limits.SIGN_IN_WINDOW_S * 1000
 
 
@@ -53,7 +53,7 @@ class Attempts:
 
         Return 0 on success, otherwise the seconds to wait (1 if every write conflicted).
         """
-        for _ in range(_TRIES):
+        for _ in range(_WRITE_ATTEMPTS_MAX):
             record, times_ms = await self._recent(name)
             if len(times_ms) >= limit:
                 return self._wait_s(times_ms)

@@ -13,8 +13,8 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _FILTERS: Final = ("by", "event", "operation")
-_PAGE: Final = 50
-_EVENTS: Final = 500
+_PAGE_SIZE: Final = 50
+_EVENTS_MAX: Final = 500
 
 
 class AuditPages:
@@ -32,11 +32,11 @@ class AuditPages:
         page = AuditPage([], None)
         try:
             page = await visitor.api.read(
-                AuditPage, "/v1/audit-log", **filters, limit=_PAGE, cursor=query.get("cursor", "")
+                AuditPage, "/v1/audit-log", **filters, limit=_PAGE_SIZE, cursor=query.get("cursor", "")
             )
         except Problem as error:
             problem = error
-        events = await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)
+        events = await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS_MAX)
         return visitor.page(
             "changes.html",
             problem,

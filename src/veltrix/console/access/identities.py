@@ -49,7 +49,7 @@ class Identities:
 
     async def members(self, identity: Identity) -> list[Member]:
         """The members who are linked with an account, in all organizers."""
-        key, members = _key(identity), []
+        key, members = _account_key(identity), []
         for record in await self._index.page(_NO_ORGANIZER, _LINKED_MAX, about=key):
             member = await self._sign_ins.members.member(record.value)
             if member is not None and await self._records.get(member.organizer, f"{key}.{member.id}"):
@@ -58,7 +58,7 @@ class Identities:
 
     async def link(self, member: Member, identity: Identity) -> None:
         """Link a member with an account. Doing so again changes nothing."""
-        key, now_ms = _key(identity), self._clock.now_ms()
+        key, now_ms = _account_key(identity), self._clock.now_ms()
         value = Linked(identity.issuer, identity.subject, identity.name)
         record_id = f"{key}.{member.id}"
         await self._index.add(self._index.new(_NO_ORGANIZER, record_id, member.id, now_ms, about=key))
@@ -73,6 +73,6 @@ class Identities:
             await self._index.remove(_NO_ORGANIZER, name)
 
 
-def _key(identity: Identity) -> str:
+def _account_key(identity: Identity) -> str:
     parts = (identity.issuer.rstrip("/"), identity.subject)
     return hashlib.sha256(msgspec.json.encode(parts)).hexdigest()

@@ -163,10 +163,10 @@ class Passkeys:
         from webauthn.helpers.exceptions import WebAuthnException
 
         credential, challenge = await self._consume_challenge(credential_json, _SIGN_IN)
-        member = await self._sign_ins.members.member(_text(credential.response.user_handle or ""))
+        member = await self._sign_ins.members.member(_decode_text(credential.response.user_handle or ""))
         record = None
         if member is not None:
-            record = await self._records.get(member.organizer, _record_id(_bytes(credential.raw_id)))
+            record = await self._records.get(member.organizer, _record_id(_decode_bytes(credential.raw_id)))
         if member is None or record is None or record.document.about != member.id:
             raise Problem("passkey_refused")
         try:
@@ -206,8 +206,8 @@ class Passkeys:
         """Parse a credential, verify its challenge and mark the challenge as used. Raises `Problem`."""
         try:
             credential = msgspec.json.decode(credential_json, type=_Credential)
-            data = msgspec.json.decode(_bytes(credential.response.client_data_json), type=_ClientData)
-            challenge = _bytes(data.challenge)
+            data = msgspec.json.decode(_decode_bytes(credential.response.client_data_json), type=_ClientData)
+            challenge = _decode_bytes(data.challenge)
         except (msgspec.MsgspecError, ValueError) as error:
             raise _refused(error) from None
         content, tag = challenge[: _TIME_BYTES + _RANDOM_BYTES], challenge[_TIME_BYTES + _RANDOM_BYTES :]
@@ -247,11 +247,11 @@ def _record_id(credential: bytes) -> str:
     return hashlib.sha256(credential).hexdigest()
 
 
-def _bytes(text: str) -> bytes:
+def _decode_bytes(text: str) -> bytes:
     from webauthn.helpers import base64url_to_bytes
 
     return base64url_to_bytes(text)
 
 
-def _text(encoded: str) -> str:
-    return _bytes(encoded).decode("ascii", "replace")
+def _decode_text(encoded: str) -> str:
+    return _decode_bytes(encoded).decode("ascii", "replace")

@@ -7,7 +7,7 @@ from typing import Final
 
 from markupsafe import Markup, escape
 
-_KEPT: Final = frozenset(
+_ALLOWED_TAGS: Final = frozenset(
     "p div br hr b i s strong em del code pre h3 ul ol li blockquote table thead tbody tr th td".split()  # noqa: SIM905 - shorter
 )
 _RENAMED: Final = {"a": "u"}
@@ -21,20 +21,20 @@ class _Simplifier(HTMLParser):
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         start = dict(attrs).get("start") or ""
-        if name := _name(tag):
+        if name := _output_tag(tag):
             self.parts.append(f'<{name} start="{start}">' if start.isdecimal() else f"<{name}>")
 
     def handle_endtag(self, tag: str) -> None:
-        if (name := _name(tag)) and name not in ("br", "hr"):
+        if (name := _output_tag(tag)) and name not in ("br", "hr"):
             self.parts.append(f"</{name}>")
 
     def handle_data(self, data: str) -> None:
         self.parts.append(escape(data))
 
 
-def _name(tag: str) -> str:
+def _output_tag(tag: str) -> str:
     """Return the tag to write in place of `tag`, or an empty string to drop the tag."""
-    return tag if tag in _KEPT else _RENAMED.get(tag, "")
+    return tag if tag in _ALLOWED_TAGS else _RENAMED.get(tag, "")
 
 
 def mail_body(html: str) -> Markup:

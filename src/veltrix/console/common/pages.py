@@ -382,10 +382,12 @@ class ConsolePages:
                 submitted = {}
             if submitted and request.headers.get(b"sec-fetch-site") == b"same-origin":
                 kept_fields = [(name, value) for name, value in submitted.items() if name != "csrf"]
-                response = self.render(request, "signed_out.html", action=_address(request), sent=kept_fields)
+                response = self.render(
+                    request, "signed_out.html", action=_path_and_query(request), sent=kept_fields
+                )
                 response.status = 403
                 return response
-        return_to = _address(request) if request.scope["method"] == "GET" else ""
+        return_to = _path_and_query(request) if request.scope["method"] == "GET" else ""
         cookie = self.cookie(_RETURN_TO_COOKIE, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
@@ -459,7 +461,7 @@ def _mail_notice(words: Mapping[str, Any], mail_state: MailState, text: str) -> 
     return text if mail_state is MailState.WORKING else str(words["mail"]["instead"][mail_state.value])
 
 
-def _address(request: HttpRequest) -> str:
+def _path_and_query(request: HttpRequest) -> str:
     query = request.scope["query_string"].decode("ascii", "ignore")
     return str(request.scope["path"]) + (f"?{query}" if query else "")
 

@@ -121,7 +121,7 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
         )
         row |= {"categories": ["slots"], "once": True}
         event["programme"] = [
-            _item(
+            _programme_item(
                 opens,
                 edited_text(None, name, language),
                 key=key,
@@ -251,14 +251,14 @@ def _clock(field: str, text: str) -> time:
     return clock
 
 
-def _item(start: time, title: object, **row: object) -> _Body:
+def _programme_item(start: time, title: object, **row: object) -> _Body:
     return {"time": f"{start:%H:%M}", "title": title, "slots": row}
 
 
 def _entry_item(event: _Body, start: time, **row: object) -> _Body:
     """Return a programme item whose time slots are entry times for all of the event's ticket types."""
     tickets = [ticket["key"] for ticket in event["categories"]]
-    return _item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **row)
+    return _programme_item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **row)
 
 
 class EventKind(NamedTuple):

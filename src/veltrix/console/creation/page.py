@@ -50,8 +50,8 @@ _NEWEST_DEFAULTS: Final = {
     "transfer_grace_days": limits.TRANSFER_GRACE_DAYS,
 }
 """Default event settings that older versions of the business rules do not support."""
-_DRAFT: Final = r"[0-9a-f]{16,64}"
-_NOT_KEPT: Final = frozenset({"csrf", "key", "later", "lang"})
+_DRAFT_ID_PATTERN: Final = r"[0-9a-f]{16,64}"
+_UNSAVED_FIELDS: Final = frozenset({"csrf", "key", "later", "lang"})
 _SOON: Final = timedelta(days=30)
 _FIELD_OF: Final = {
     "title": "title",
@@ -81,7 +81,7 @@ class NewEventPages:
     async def new(self, visitor: Visitor) -> HttpResponse:
         """Show the form for a new event, either empty or restored from a saved draft."""
         draft = visitor.query.get("draft", "")
-        if re.fullmatch(_DRAFT, draft):
+        if re.fullmatch(_DRAFT_ID_PATTERN, draft):
             draft_fields = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft}")).fields
             return await self._form(visitor, draft_fields | {"draft": draft})
         chosen = {"kind": visitor.query.get("kind", FREE)}
@@ -93,7 +93,7 @@ class NewEventPages:
     async def save_draft(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Autosave the form, or discard the saved draft."""
         draft = fields.get("draft", "")
-        if not re.fullmatch(_DRAFT, draft):
+        if not re.fullmatch(_DRAFT_ID_PATTERN, draft):
             raise Problem("not_found")
         if "discard" in fields:
             await visitor.api.delete(f"/v1/drafts/{draft}")
@@ -123,7 +123,7 @@ class NewEventPages:
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
             return await self._form(visitor, fields, problem, by_field(visitor.faults(problem), fields))
-        if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
+        if re.fullmatch(_DRAFT_ID_PATTERN, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.delete(f"/v1/drafts/{fields['draft']}")
         return response
 
@@ -337,6 +337,6 @@ async def _default_fields(visitor: Visitor) -> Fields:
 
 async def _save_draft(visitor: Visitor, draft: str, fields: Fields) -> None:
     """Keep the fields of the form for later."""
-    draft_fields = {name: text for name, text in fields.items() if text and name not in _NOT_KEPT}
+    draft_fields = {name: text for name, text in fields.items() if text and name not in _UNSAVED_FIELDS}
     body = {"title": fields.get("title", "").strip()[: limits.TEXT_MAX_CHARS], "fields": draft_fields}
     await visitor.api.put(f"/v1/drafts/{draft}", body)

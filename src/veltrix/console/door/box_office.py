@@ -90,9 +90,9 @@ class BoxOfficePages:
     async def basket(self, request: HttpRequest) -> HttpResponse:
         helper = await self._devices.required(request)
         rights = await self._devices.access.device_rights(helper.device)
-        if helper.entry.event.status is EventStatus.CANCELLED or not rights.may_sell:
+        if helper.cached_event.event.status is EventStatus.CANCELLED or not rights.may_sell:
             return _redirect(_url(request, "/refund" if rights.may_refund else "/summary"))
-        is_open = self.console.clock.now_ms() >= helper.entry.event.spec.starts_ms() - _DOORS_OPEN_MS
+        is_open = self.console.clock.now_ms() >= helper.cached_event.event.spec.starts_ms() - _DOORS_OPEN_MS
         fields = {"check_in": "1" if is_open else ""}
         basket = await self._basket(request, helper, fields)
         return await self._render(request, helper, "box_office.html", fields, basket=basket, seat_map=None)
@@ -125,7 +125,7 @@ class BoxOfficePages:
             "check_in_list": list_key,
         }
         try:
-            sale = await helper.api.call(DoorSaleOut, "POST", _api(helper, "door-sales"), body)
+            sale = await helper.api.call(DoorSaleOut, "POST", _api_path(helper, "door-sales"), body)
         except Problem as problem:
             return await redisplay(problem)
         return _redirect(_url(request, f"/sales/{sale.registration}"))
@@ -151,13 +151,13 @@ class BoxOfficePages:
         try:
             if action == "undo":
                 undo = {"scan_id": scan_id, "paid_minor": _amount(fields, "paid_minor")}
-                await helper.api.post(_api(helper, f"door-sales/{sale}/undo"), undo)
+                await helper.api.post(_api_path(helper, f"door-sales/{sale}/undo"), undo)
             elif action == "check_in":
                 await _check_in(helper, sale, scan_id, _list_key(request))
             else:
                 payment = {"registration": sale, "amount_minor": _amount(fields), "scan_id": scan_id}
                 payment |= {"terminal": action == MoneySource.TERMINAL, "undo": "reverse" in fields}
-                await helper.api.post(_api(helper, "door-payments"), payment)
+                await helper.api.post(_api_path(helper, "door-payments"), payment)
         except Problem as problem:
             return await self._sale_page(request, helper, fields, problem)
         return _redirect(_url(request, f"/sales/{sale}"))
@@ -175,7 +175,7 @@ class BoxOfficePages:
         is_confirmed = fields.get("action") == "refund"
         body = {"ticket": fields.get("ticket"), "scan_id": fields.get("key"), "dry_run": not is_confirmed}
         try:
-            refund = await helper.api.call(DoorRefundOut, "POST", _api(helper, "door-refunds"), body)
+            refund = await helper.api.call(DoorRefundOut, "POST", _api_path(helper, "door-refunds"), body)
         except Problem as problem:
             if problem.code != "payment_refused":
                 return await render(problem, refund=None)
@@ -189,7 +189,7 @@ class BoxOfficePages:
         helper = await self._devices.required(request)
         summary = await _summary(helper)
         for date in await self._devices.dates(helper):
-            is_other = date.event != helper.entry.event.id
+            is_other = date.event != helper.cached_event.event.id
             if is_other and (other := await self._devices.at_date(request, helper, date.event)):
                 summary.totals += (await _summary(other)).totals
         return await self._render(request, helper, "box_office_summary.html", {}, summary=summary)
@@ -202,7 +202,7 @@ class BoxOfficePages:
 
     async def _date_tabs(self, helper: Helper) -> list[Occurrence]:
         """Return the occurrences to offer as tabs: those not yet over, then cancelled ones, for refunds."""
-        spec, dates = helper.entry.event.spec, await self._devices.dates(helper)
+        spec, dates = helper.cached_event.event.spec, await self._devices.dates(helper)
         since_ms = self.console.clock.now_ms() - (spec.ends_ms() - spec.starts_ms())
         shown = (
             date for date in dates if date.cancelled or instant_ms(date.starts, spec.time_zone) > since_ms
@@ -210,7 +210,7 @@ class BoxOfficePages:
         return sorted(shown, key=lambda date: date.cancelled)
 
     async def _basket(self, request: HttpRequest, helper: Helper, fields: Fields) -> Basket:
-        view = await self._queries.event(helper.entry.event.id)
+        view = await self._queries.event(helper.cached_event.event.id)
         if view is None:
             raise Problem("unknown_event")
         list_key = "" if "all" in lenient_query(request.scope) else _list_key(request) or ""
@@ -222,7 +222,7 @@ class BoxOfficePages:
 
     async def _seat_map(self, helper: Helper, basket: Basket, fields: Fields) -> SeatMap | None:
         """Return the seat map if the cashier has opened it and not yet gone back to the tickets."""
-        event, tickets = helper.entry.event, basket.map_tickets(helper.language)
+        event, tickets = helper.cached_event.event, basket.map_tickets(helper.language)
         hall = hall_of(event.spec)
         if not (hall and tickets and "map" in fields) or fields.get("action") == "back":
             return None
@@ -232,8 +232,8 @@ class BoxOfficePages:
     async def _sale_page(
         self, request: HttpRequest, helper: Helper, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
-        event = helper.entry.event
-        sale = await helper.api.read(DoorSaleOut, _api(helper, f"door-sales/{request.params['sale']}"))
+        event = helper.cached_event.event
+        sale = await helper.api.read(DoorSaleOut, _api_path(helper, f"door-sales/{request.params['sale']}"))
         order = await self._queries.registration(sale.registration)
         return await self._render(
             *(request, helper, "box_office_sale.html", fields, problem),
@@ -265,7 +265,7 @@ class BoxOfficePages:
         **values: Any,
     ) -> HttpResponse:
         """Render a box office page. The form keeps its idempotency key unless the request was refused."""
-        spec = helper.entry.event.spec
+        spec = helper.cached_event.event.spec
         is_refused = problem is not None and problem.status < _TOO_MANY_REQUESTS
         faults = faults_of(problem, helper.language) if problem else {}
         values.setdefault(
@@ -292,16 +292,16 @@ class BoxOfficePages:
 
 
 async def _summary(helper: Helper) -> DoorSummaryOut:
-    return await helper.api.read(DoorSummaryOut, _api(helper, "door-summary"))
+    return await helper.api.read(DoorSummaryOut, _api_path(helper, "door-summary"))
 
 
 async def _check_in(helper: Helper, sale: str, scan_id: str, list_key: str | None) -> None:
     if not helper.may_use(list_key):
         raise Problem("not_on_list")
-    for ticket in (await helper.api.read(DoorSaleOut, _api(helper, f"door-sales/{sale}"))).tickets:
+    for ticket in (await helper.api.read(DoorSaleOut, _api_path(helper, f"door-sales/{sale}"))).tickets:
         if not ticket.checked_in_at:
             scan = {"seat": ticket.seat, "holder": ticket.holder, "scan_id": f"{scan_id}/{ticket.seat}"}
-            await helper.api.post(_api(helper, "check-ins"), scan | {"list": list_key})
+            await helper.api.post(_api_path(helper, "check-ins"), scan | {"list": list_key})
 
 
 def _likely_tendered(total_minor: int, currency: str) -> list[int]:
@@ -319,8 +319,8 @@ def _list_key(request: HttpRequest) -> str | None:
     return lenient_query(request.scope).get("list") or None
 
 
-def _api(helper: Helper, path: str) -> str:
-    return f"/v1/events/{helper.entry.event.id}/{path}"
+def _api_path(helper: Helper, path: str) -> str:
+    return f"/v1/events/{helper.cached_event.event.id}/{path}"
 
 
 def _url(request: HttpRequest, path: str = "", event: str = "", **query: str) -> str:

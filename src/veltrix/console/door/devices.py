@@ -32,7 +32,7 @@ CLOSED: Final = (b"x-door", b"closed")
 class Helper:
     """The context of an authenticated request from a door device."""
 
-    entry: CachedEvent
+    cached_event: CachedEvent
     """The event at which the device checks people in."""
     device: Record[DoorDevice]
     secret: str
@@ -86,7 +86,7 @@ class Devices:
 
     async def dates(self, helper: Helper) -> list[Occurrence]:
         """Return the occurrences that the helper's link covers; empty unless it is for a series."""
-        event = helper.entry.event
+        event = helper.cached_event.event
         series = event.spec.series.id if helper.device.value.of_series and event.spec.series else ""
         return await self.access.dates_of(event.organizer, series)
 
@@ -117,7 +117,7 @@ class Devices:
 
     def reader(self, helper: Helper, request: HttpRequest) -> MemberApi:
         """Return an API client with read access to the event. Callers must filter what reaches the device."""
-        event = helper.entry.event
+        event = helper.cached_event.event
         member = Member(helper.device.id, event.organizer, Role.VIEWER, 0, events=(event.id,))
         return MemberApi(self._console.router, member, request)
 

@@ -27,7 +27,7 @@ from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import browser_locale
@@ -201,7 +201,7 @@ class HelperPages:
 
     async def other_dates_path(self, helper: Helper) -> str:
         """The page on which a helper chooses another date; empty unless the link is for a series."""
-        event, device = helper.entry.event, helper.device.value
+        event, device = helper.cached_event.event, helper.device.value
         link = (
             await self._devices.access.links.get(event.organizer, device.link) if device.of_series else None
         )
@@ -216,7 +216,7 @@ class HelperPages:
     async def tickets(self, request: HttpRequest) -> HttpResponse:
         """List all tickets or, given a cursor, the changes since then."""
         helper = await self._devices.required(request)
-        event, cursor = helper.entry.event, lenient_query(request.scope).get("cursor", "")
+        event, cursor = helper.cached_event.event, lenient_query(request.scope).get("cursor", "")
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
         response = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
         assert isinstance(response, HttpResponse), "this operation does not stream"
@@ -241,7 +241,7 @@ class HelperPages:
         words = (
             (await request.json(_find, self.console.settings.current.body_max_bytes)).text.casefold().split()
         )
-        path = f"/v1/events/{helper.entry.event.id}/registrations"
+        path = f"/v1/events/{helper.cached_event.event.id}/registrations"
         page = await self._devices.reader(helper, request).read(
             RegistrationPage, path, q=" ".join(words), limit=_RESULTS_MAX
         )
@@ -283,7 +283,7 @@ class HelperPages:
             if is_id(REGISTRATION, registration_id)
             else None
         )
-        if registration is None or registration.event != helper.entry.event.id:
+        if registration is None or registration.event != helper.cached_event.event.id:
             raise Problem("unknown_registration")
         return HttpResponse(
             200, qr_code(self._links.payer_page(registration)).svg().encode(), [*SECURITY_HEADERS], _SVG
@@ -302,7 +302,7 @@ class HelperPages:
         body = msgspec.to_builtins(sale)
         try:
             checked_in = await helper.api.call(
-                CheckedIn, "POST", f"/v1/events/{helper.entry.event.id}/walk-ins", body
+                CheckedIn, "POST", f"/v1/events/{helper.cached_event.event.id}/walk-ins", body
             )
         except Problem as problem:
             return json_response(await self._scanner.refused(helper, sale.scan_id, problem))
@@ -334,7 +334,7 @@ class HelperPages:
 
     async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
         """Return the event and device settings for the check-in page."""
-        event, device, language = helper.entry.event, helper.device, self.console.language(request)
+        event, device, language = helper.cached_event.event, helper.device, self.console.language(request)
         spec, now_ms = event.spec, self.console.clock.now_ms()
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
@@ -351,7 +351,7 @@ class HelperPages:
                 "opens_at": None if check_in_list.window is None else _iso(check_in_list.window.opens_ms),
                 "closes_at": None if check_in_list.window is None else _iso(check_in_list.window.closes_ms),
             }
-            for check_in_list in spanning(spec).all_check_in_lists()
+            for check_in_list in extended_to_last_slot(spec).all_check_in_lists()
             if helper.may_use(check_in_list.key)
         ]
         return {

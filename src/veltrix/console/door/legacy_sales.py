@@ -52,7 +52,7 @@ def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str
     remaining, tickets = Counter(free), []
     keys = steps if steps[0] == requested_keys[0] else requested_keys
     for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):
-        pools = (spec.category(key) or ticket_type).pools
+        pools = (spec.ticket_type(key) or ticket_type).pools
         remaining.subtract(pools)
         if any(remaining[pool] < 0 for pool in pools):
             break

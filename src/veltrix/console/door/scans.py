@@ -118,7 +118,7 @@ class Scanner:
             return Result(scan.scan_id, "not_on_list")
         if scan.cash_minor:
             return await self._pay(helper, scan)
-        event = helper.entry.event.id
+        event = helper.cached_event.event.id
         body: dict[str, Any] = {"scan_id": scan.scan_id, "scanned_at": scan.scanned_at, "undo": scan.undo}
         body |= {"ticket": scan.ticket} if scan.ticket else {"seat": scan.seat, "holder": scan.holder}
         if scan.list:
@@ -138,7 +138,7 @@ class Scanner:
         body |= {"undo": scan.undo, "offline": scan.offline, "all_dates": scan.all_dates}
         try:
             paid = await helper.api.call(
-                DoorPaymentOut, "POST", f"/v1/events/{helper.entry.event.id}/door-payments", body
+                DoorPaymentOut, "POST", f"/v1/events/{helper.cached_event.event.id}/door-payments", body
             )
         except Problem as problem:
             result = await self.refused(helper, scan.scan_id, problem)
@@ -160,7 +160,7 @@ class Scanner:
         first_check_in = problem.members.get("checked_in")
         if first_check_in is not None:
             result.time = first_check_in.time
-            organizer = helper.entry.event.organizer
+            organizer = helper.cached_event.event.organizer
             result.by = await self._devices.access.device_name(organizer, first_check_in.device)
         return result
 
@@ -171,7 +171,7 @@ class Scanner:
             registration = await self._queries.registration(scan.registration)
         if registration is None or scan.seat not in [ticket.number for ticket in registration.seats]:
             return
-        if registration.event != helper.entry.event.id:
+        if registration.event != helper.cached_event.event.id:
             return
         conflict = OfflineConflict(
             registration.id,
@@ -190,7 +190,7 @@ class Scanner:
             if conflict.scanned_ms < conflict.first_ms:  # this phone scanned first, but synced later
                 conflict.device, conflict.first_device = conflict.first_device, conflict.device
                 conflict.scanned_ms, conflict.first_ms = conflict.first_ms, conflict.scanned_ms
-        await self._devices.access.record_conflict(helper.entry, scan.scan_id, conflict)
+        await self._devices.access.record_conflict(helper.cached_event, scan.scan_id, conflict)
 
 
 def ticket_of(checked_in: CheckedIn) -> dict[str, Any]:

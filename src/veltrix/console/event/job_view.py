@@ -24,10 +24,10 @@ _DANGEROUS: Final = (
     Action.CANCEL, Action.RELEASE_UNPAID, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART,
     Action.DECLINE, Action.RELEASE_OVERDUE,
 )  # fmt: skip
-_GOOD: Final = ("done", "accepted", "meant")
+_SUCCESS_RESULTS: Final = ("done", "accepted", "meant")
 _WOULD_CHANGE: Final = ("meant", "accepted", "waitlisted")
 _ENDED: Final = ("done", "stopped", "failed")
-_SILENT: Final = (Action.CHECK_IN, Action.ADD_TAG, Action.REMOVE_TAG, Action.MARK_REFUNDED)
+_ACTIONS_WITHOUT_MAIL: Final = (Action.CHECK_IN, Action.ADD_TAG, Action.REMOVE_TAG, Action.MARK_REFUNDED)
 _TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "warn", "running": "warn"}
 
 
@@ -96,7 +96,7 @@ def job_status(visitor: Visitor, job: JobOut) -> Badge:
 async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     kind, path, is_preview = kind_of(job), f"/v1/jobs/{job.id}/report", job.status == "preview"
     notable = planned = ReportPage([], None)
-    unusual = sorted(job.counts.keys() - _GOOD)
+    unusual = sorted(job.counts.keys() - _SUCCESS_RESULTS)
     if is_preview or (unusual and job.begun and job.status in _ENDED):
         results = ",".join([*unusual, EXPLAINED])
         notable = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
@@ -138,7 +138,7 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
     amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
     if job.seats:
         yield words["seats"].format(count=job.seats)
-    if job.total and params["action"] not in _SILENT:
+    if job.total and params["action"] not in _ACTIONS_WITHOUT_MAIL:
         yield visitor.promise(words["mailed"])
     keeps_rest = (
         "from_day" in params

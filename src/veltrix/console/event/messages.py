@@ -115,7 +115,7 @@ class MessagePages:
     @console_form("/events/{event}/messages/new", "writeMessage", Scope.WRITE)
     async def write(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview, test, save or send a new message."""
-        return await _act(visitor, fields, None)
+        return await _handle_form(visitor, fields, None)
 
     @console_page("GET", "/events/{event}/messages/{message}", "message", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
@@ -139,7 +139,7 @@ class MessagePages:
         """Change, send, stop or delete a message."""
         message = (await visitor.api.read(MessageView, _path(visitor))).message
         if fields.get("action") not in ("stop", "delete"):
-            return await _act(visitor, fields, message)
+            return await _handle_form(visitor, fields, message)
         stopping = fields["action"] == "stop"
         if not stopping and not confirmed(fields):
             return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", people=0)
@@ -153,7 +153,7 @@ class MessagePages:
         )
 
 
-async def _act(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:
+async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:
     """Handle the message form according to its `action`.
 
     "test" sends a test mail, "draft" saves the message, "send" asks for confirmation, and "sure" (confirmed)

@@ -26,7 +26,7 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_SINGLE: Final = ("90x55", "86x54", "74x105", "105x148")
+_SINGLE_BADGE_SIZES: Final = ("90x55", "86x54", "74x105", "105x148")
 _LETTER_HEIGHT_MM: Final = 280
 _CUSTOM_SIZE: Final = "own"
 _FILES: Final = {
@@ -36,17 +36,17 @@ _FILES: Final = {
 }
 """The query parameters that each PDF endpoint accepts."""
 _FILE_OF: Final = {"badges": "badges", "certificates": "certificates", "lists": "attendance-list"}
-_SWITCHES: Final = {
+_CHECKBOX_FIELDS: Final = {
     "badges": ("title", "logo", "ticket", "addons", "codes"),
     "certificates": ("logo",),
     "lists": ("signature",),
 }
-_TEXTS: Final = {
+_TEXT_FIELDS: Final = {
     "badges": ("question",),
     "certificates": ("heading", "text", "signer"),
     "lists": ("question",),
 }
-_COLOUR: Final = "colour."
+_COLOUR_FIELD_PREFIX: Final = "colour."
 _COLOURS: Final = ("#c2410c", "#1d4ed8", "#15803d", "#7e22ce", "#b45309", "#0e7490", "#be123c", "#4d7c0f")
 """Default badge colours for ticket types."""
 
@@ -151,7 +151,7 @@ def _label_options(visitor: Visitor) -> list[tuple[str, str]]:
         paper = "A4" if sheet.page_height > _LETTER_HEIGHT_MM else "Letter"
         size = f"{sheet.width:.0f} × {sheet.height:.0f} mm"
         options.append((name, f"Avery {name} ({paper}, {sheet.columns} × {sheet.rows}, {size})"))
-    options += [(size, words["single"].format(size=size.replace("x", " × "))) for size in _SINGLE]
+    options += [(size, words["single"].format(size=size.replace("x", " × "))) for size in _SINGLE_BADGE_SIZES]
     return [*options, (_CUSTOM_SIZE, words["own"])]
 
 
@@ -164,27 +164,28 @@ def _default_texts(visitor: Visitor, event: EventOut) -> Fields:
 def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -> Fields:
     """Convert the saved design for `kind` (badges, certificates or lists) to form fields."""
     part = msgspec.structs.asdict(getattr(design, kind))
-    fields = {name: str(part.get(name, "")) for name in _TEXTS[kind]}
-    fields |= {name: "1" for name in _SWITCHES[kind] if part.get(name)}
+    fields = {name: str(part.get(name, "")) for name in _TEXT_FIELDS[kind]}
+    fields |= {name: "1" for name in _CHECKBOX_FIELDS[kind] if part.get(name)}
     if kind == "certificates":
         fields |= {name: fields[name] or text for name, text in _default_texts(visitor, event).items()}
     if kind == "badges":
         labels = design.badges.labels
-        is_preset = labels in LABEL_SHEETS or labels in _SINGLE
+        is_preset = labels in LABEL_SHEETS or labels in _SINGLE_BADGE_SIZES
         fields["labels"] = labels if is_preset else _CUSTOM_SIZE
         fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if design.badges.colours else ""
         default_colours = dict(zip(_ticket_type_keys(event), _COLOURS * len(event.categories), strict=False))
         fields |= {
-            f"{_COLOUR}{key}": colour for key, colour in (default_colours | design.badges.colours).items()
+            f"{_COLOUR_FIELD_PREFIX}{key}": colour
+            for key, colour in (default_colours | design.badges.colours).items()
         }
     return fields
 
 
 def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[str, Any]:
     """Parse the form into the design for `kind`."""
-    part: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXTS[kind]}
-    part |= {name: bool(fields.get(name)) for name in _SWITCHES[kind]}
+    part: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXT_FIELDS[kind]}
+    part |= {name: bool(fields.get(name)) for name in _CHECKBOX_FIELDS[kind]}
     if kind == "certificates":
         part |= {name: "" for name, text in _default_texts(visitor, event).items() if part[name] == text}
     if kind == "badges":
@@ -192,9 +193,9 @@ def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) 
         custom_size = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"
         part["labels"] = custom_size if labels == _CUSTOM_SIZE else labels
         part["colours"] = {
-            key: fields[f"{_COLOUR}{key}"].lower()
+            key: fields[f"{_COLOUR_FIELD_PREFIX}{key}"].lower()
             for key in _ticket_type_keys(event)
-            if fields.get("coloured") and fields.get(f"{_COLOUR}{key}")
+            if fields.get("coloured") and fields.get(f"{_COLOUR_FIELD_PREFIX}{key}")
         }
     return part
 

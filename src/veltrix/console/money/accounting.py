@@ -55,7 +55,7 @@ class BookPages:
     async def event_file(self, visitor: Visitor) -> Sendable:
         """The payments of an event as a spreadsheet."""
         path = f"/v1/events/{visitor.event_id}/payment-books/file"
-        return await visitor.api.send("GET", path, query=_format(visitor))
+        return await visitor.api.send("GET", path, query=_format_query(visitor))
 
     @console_page("GET", "/payment-account/payouts", "payouts", Scope.READ)
     async def payouts(self, visitor: Visitor) -> HttpResponse:
@@ -78,7 +78,7 @@ class BookPages:
     @console_page("GET", "/payment-account/payouts/{payout}/file", "payoutFile", Scope.READ)
     async def payout_file(self, visitor: Visitor) -> Sendable:
         """Download the breakdown of a payout as a spreadsheet."""
-        return await visitor.api.send("GET", f"{_path(visitor)}/file", query=_format(visitor))
+        return await visitor.api.send("GET", f"{_path(visitor)}/file", query=_format_query(visitor))
 
 
 def _path(visitor: Visitor) -> str:
@@ -86,7 +86,7 @@ def _path(visitor: Visitor) -> str:
     return f"{_PAYOUTS}/{quote(visitor.call.params['payout'])}"
 
 
-def _format(visitor: Visitor) -> dict[str, str]:
+def _format_query(visitor: Visitor) -> dict[str, str]:
     """Return the API parameters for a CSV download in the member's locale; empty for the default format."""
     if visitor.query.get("format") != "csv":
         return {}

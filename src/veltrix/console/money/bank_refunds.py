@@ -49,7 +49,7 @@ class BankRefundPages:
 
     @console_page("GET", "/events/{event}/payments/refunds/{file}", "bankRefundFile", Scope.WRITE)
     async def file(self, visitor: Visitor) -> Sendable:
-        return await visitor.api.send("GET", f"{_path(visitor)}/{quote(visitor.call.params['file'])}")
+        return await visitor.api.send("GET", f"{_files_path(visitor)}/{quote(visitor.call.params['file'])}")
 
     @console_form("/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -60,14 +60,14 @@ class BankRefundPages:
                 question, people, money = await _confirmation_details(visitor, fields)
                 return ask_confirmation(visitor, event, fields, question, people, money=money)
             if action == "make":
-                await visitor.api.post(_path(visitor), {})
+                await visitor.api.post(_files_path(visitor), {})
             elif action == "sent":
-                await visitor.api.post(f"{_path(visitor)}/{quote(fields.get('file', ''))}/sent")
+                await visitor.api.post(f"{_files_path(visitor)}/{quote(fields.get('file', ''))}/sent")
             elif action == "returned":
                 body = {"transfer": (await _chosen_transfer(visitor, fields)).number}
-                await visitor.api.post(f"{_path(visitor)}/{quote(fields['file'])}/returned", body)
+                await visitor.api.post(f"{_files_path(visitor)}/{quote(fields['file'])}/returned", body)
             elif action == "discard":
-                await visitor.api.delete(f"{_path(visitor)}/{quote(fields.get('file', ''))}")
+                await visitor.api.delete(f"{_files_path(visitor)}/{quote(fields.get('file', ''))}")
             elif action == "ask":
                 await _ask_for_accounts(visitor)
             elif action in ("were_sent", "were_not_sent"):
@@ -168,11 +168,11 @@ async def _refunds(visitor: Visitor, cursor: str = "") -> TransferRefundPage:
 
 
 async def _files(visitor: Visitor) -> list[RefundFileOut]:
-    return (await visitor.api.read(RefundFileList, _path(visitor))).items
+    return (await visitor.api.read(RefundFileList, _files_path(visitor))).items
 
 
 async def _transfers(visitor: Visitor, file: str) -> list[FileTransfer]:
-    return (await visitor.api.read(FileTransferList, f"{_path(visitor)}/{quote(file)}/transfers")).items
+    return (await visitor.api.read(FileTransferList, f"{_files_path(visitor)}/{quote(file)}/transfers")).items
 
 
 async def _chosen_transfer(visitor: Visitor, fields: Fields) -> FileTransfer:
@@ -192,5 +192,5 @@ def _event_path(visitor: Visitor) -> str:
     return f"/v1/events/{visitor.event_id}"
 
 
-def _path(visitor: Visitor) -> str:
+def _files_path(visitor: Visitor) -> str:
     return f"{_event_path(visitor)}/refund-files"

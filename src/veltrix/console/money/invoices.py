@@ -26,7 +26,7 @@ from veltrix.schemas.registration_responses import RegistrationView
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_FORMS: Final = ("pdf", "xml")
+_FILE_FORMATS: Final = ("pdf", "xml")
 
 
 class InvoicePages:
@@ -39,7 +39,7 @@ class InvoicePages:
     async def file(self, visitor: Visitor) -> Sendable:
         """An invoice as PDF or XML."""
         params = visitor.call.params
-        if params["form"] not in _FORMS:
+        if params["form"] not in _FILE_FORMATS:
             raise Problem("not_found")
         path = f"{_registration_path(visitor)}/invoices/{quote(params['invoice'])}"
         return await visitor.api.send("GET", f"{path}/{params['form']}")

@@ -30,7 +30,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _MATCHES_SHOWN: Final = 10
-_AMOUNT: Final = "amount."
+_AMOUNT_FIELD_PREFIX: Final = "amount."
 
 
 class Candidate(NamedTuple):
@@ -129,7 +129,9 @@ async def _candidates(
         candidates[part.registration] = await _candidate(
             visitor, view.registration, part.name, "" if search_text else share
         )
-    entered_ids = [name.removeprefix(_AMOUNT) for name in params if name.startswith(_AMOUNT)]
+    entered_ids = [
+        name.removeprefix(_AMOUNT_FIELD_PREFIX) for name in params if name.startswith(_AMOUNT_FIELD_PREFIX)
+    ]
     for query in ({"q": search_text}, {"registrations": ",".join(entered_ids)}):
         if event and any(query.values()):
             path = f"/v1/events/{event}/registrations"
@@ -159,7 +161,10 @@ def _typed_parts(fields: Fields, language: str) -> list[dict[str, Any]]:
     """Parse how the form divides a transfer among registrations."""
     currency = fields.get("currency", "EUR")
     return [
-        {"registration": name.removeprefix(_AMOUNT), "amount_minor": parse_amount(text, currency, language)}
+        {
+            "registration": name.removeprefix(_AMOUNT_FIELD_PREFIX),
+            "amount_minor": parse_amount(text, currency, language),
+        }
         for name, text in fields.items()
-        if name.startswith(_AMOUNT) and text.strip()
+        if name.startswith(_AMOUNT_FIELD_PREFIX) and text.strip()
     ]

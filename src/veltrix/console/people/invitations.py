@@ -23,10 +23,10 @@ from veltrix.texts import language_names
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_EARLIER: Final = "earlier."
+_EARLIER_EVENT_PREFIX: Final = "earlier."
 _FORM_MAX_BYTES: Final = len("%40") * limits.INVITATION_LIST_MAX_BYTES
 _NEWEST_SHOWN: Final = 5
-_OWN_FIELDS: Final = ("csrf", "lang", "sure")
+_CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
 _TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", InvitationAnswer.NONE: "warn"}
 
 
@@ -99,7 +99,7 @@ class InvitationPages:
             event=event,
             preview=preview,
             forecast=await mail_forecast(visitor, event.time_zone, preview.people) if preview.people else "",
-            sent=[(name, value) for name, value in fields.items() if name not in _OWN_FIELDS],
+            sent=[(name, value) for name, value in fields.items() if name not in _CONTROL_FIELDS],
         )
 
     @console_page("GET", "/events/{event}/invitations", "invitations", Scope.READ)
@@ -179,7 +179,11 @@ class InvitationPages:
 def _body(fields: Fields) -> dict[str, object]:
     return {
         "addresses": fields.get("addresses", ""),
-        "earlier": [name.removeprefix(_EARLIER) for name in fields if name.startswith(_EARLIER)],
+        "earlier": [
+            name.removeprefix(_EARLIER_EVENT_PREFIX)
+            for name in fields
+            if name.startswith(_EARLIER_EVENT_PREFIX)
+        ],
         "message": fields.get("message", "").replace("\r\n", "\n"),
         "host": fields.get("host", ""),
         "answer_by": fields.get("answer_by") or None,

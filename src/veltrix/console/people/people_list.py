@@ -22,7 +22,7 @@ from veltrix.web.requests import HttpResponse
 
 _ORDERS_PER_PAGE: Final = 50
 _ENDED: Final = ("cancelled", "expired")
-_CHOSEN: Final = "chosen."
+_CHECKBOX_PREFIX: Final = "chosen."
 _TICKETS_SHOWN: Final = 4
 _PAGES: Final = {"write": "messages/new", "badges": "print", "more": "actions"}
 
@@ -105,7 +105,7 @@ class PeoplePages:
 
 def ticked_orders(fields: Fields) -> Fields:
     """Return a filter that selects the orders ticked in the form; empty if none is ticked."""
-    ticked = [name.removeprefix(_CHOSEN) for name in fields if name.startswith(_CHOSEN)]
+    ticked = [name.removeprefix(_CHECKBOX_PREFIX) for name in fields if name.startswith(_CHECKBOX_PREFIX)]
     return {"registrations": ",".join(ticked)} if ticked else {}
 
 

@@ -11,7 +11,7 @@ from veltrix.domain.statement import Statement, if_moved, statement_of
 
 async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
     """Describe the price difference; empty unless the form names an active ticket and a different type."""
-    target = event.spec.category(fields.get("category", ""))
+    target = event.spec.ticket_type(fields.get("category", ""))
     ticket = next(
         (ticket for ticket in registration.active_tickets() if str(ticket.number) == fields.get("seat")), None
     )

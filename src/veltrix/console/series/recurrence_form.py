@@ -35,7 +35,7 @@ from veltrix.schemas.recurrence import (
 from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.series.recurrence_text import describe_recurrence, name_position
 
-_BOX: Final = "on."
+_CHECKBOX_PREFIX: Final = "on."
 _KEPT: Final = "kept"
 """The choice that keeps a stored rule which no other choice can express."""
 _POSITIONS: Final = (1, 2, 3, 4, 5, -2, -1)
@@ -186,9 +186,10 @@ def plan_recurrence(
     rule = rule_of(fields, calendar, zone)
     by_rule = _upcoming(Recurrence(calendar.starts, rule), zone, now)
     boxes = {
-        name.removeprefix(_BOX): bool(ticked)
+        name.removeprefix(_CHECKBOX_PREFIX): bool(ticked)
         for name, ticked in fields.items()
-        if name.startswith(_BOX) and name.removeprefix(_BOX) > f"{now:{LOCAL_TIME_FORMAT}}"
+        if name.startswith(_CHECKBOX_PREFIX)
+        and name.removeprefix(_CHECKBOX_PREFIX) > f"{now:{LOCAL_TIME_FORMAT}}"
     }
     by_shown_rule = _upcoming(Recurrence(calendar.starts, fields.get("for", calendar.rule)), zone, now)
     added = [at for at, ticked in boxes.items() if ticked and at not in (by_shown_rule or ())]

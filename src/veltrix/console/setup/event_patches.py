@@ -64,29 +64,29 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
         "begins": event["starts_at"][:16],
         "ends": event["ends_at"][:16],
         **{
-            f"language.{language}": _check(language in (event["languages"] or offered))
+            f"language.{language}": _checkbox_value(language in (event["languages"] or offered))
             for language in LANGUAGES
         },
         "opens": _local(window["opens_at"], zone),
         "closes": _local(window["closes_at"], zone),
         "waitlist": str(event["waitlist"]["size"]) if event["waitlist"] else "",
-        "draw": _check(bool(draw)),
+        "draw": _checkbox_value(bool(draw)),
         "draw_closes": _local(draw.get("closes_at"), zone),
-        "draw_beacon": _check(draw.get("beacon", True)),
+        "draw_beacon": _checkbox_value(draw.get("beacon", True)),
         "draw_payment_days": str(draw.get("payment_days", _winners_days(event))),
         **refund_step_fields(event),
-        "at_door": _check(payment["at_door"]),
-        "cash_at_door": _check(payment.get("cash_at_door", True)),
-        "online": _check(payment["online"] is not None),
+        "at_door": _checkbox_value(payment["at_door"]),
+        "cash_at_door": _checkbox_value(payment.get("cash_at_door", True)),
+        "online": _checkbox_value(payment["online"] is not None),
         **{name: str((payment["online"] or _HOLDS)[name]) for name in _HOLDS},
-        "limits_unpaid": _check(event["unpaid_limit"] is not None),
+        "limits_unpaid": _checkbox_value(event["unpaid_limit"] is not None),
         **{name: str((event["unpaid_limit"] or _UNPAID)[name]) for name in _UNPAID},
-        "transfer": _check(bool(transfer)),
+        "transfer": _checkbox_value(bool(transfer)),
         "ends_days": str(transfer.get("ends_days") or ""),
         **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic")},
         "days": str((transfer or _DAYS)["days"]),
         **{f"{REMINDER}{hours}": "1" for hours in reminders},
-        "delete": _check(event["answers_kept_days"] is not None),
+        "delete": _checkbox_value(event["answers_kept_days"] is not None),
         "kept_days": str(event["answers_kept_days"] or _KEPT_DAYS),
         **programme_rows.fields_of(event["programme"]),
         **question_rows.fields_of(event["form"]["questions"]),
@@ -219,7 +219,7 @@ def _setting_value(setting: Setting, text: str) -> object:
     return parse_count(text) if text.strip() else setting.default
 
 
-def _check(value: bool) -> str:
+def _checkbox_value(value: bool) -> str:
     return "1" if value else ""
 
 

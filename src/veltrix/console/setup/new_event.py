@@ -21,8 +21,8 @@ from veltrix.schemas.events import EventOut
 from veltrix.texts import LANGUAGES
 from veltrix.web.problems import Problem
 
-_TAKEN_MAX: Final = 20
-_NIGHT: Final = timedelta(hours=16)
+_SLUG_SUFFIX_LIMIT: Final = 20
+_OVERNIGHT_MAX: Final = timedelta(hours=16)
 """The longest duration for which an end time before the start time is taken to mean the next day."""
 WAYS_TO_PAY: Final = ("online", "transfer", "at_door")
 ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
@@ -31,7 +31,7 @@ ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
 async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
     """Create an event and return its id, numbering the slug if it is taken. Raises `Problem`."""
     slug = body["slug"]
-    for number in range(2, _TAKEN_MAX):
+    for number in range(2, _SLUG_SUFFIX_LIMIT):
         try:
             return (await visitor.api.call(EventOut, "POST", "/v1/events", body, key=f"{key}/{number}")).id
         except Problem as problem:
@@ -118,7 +118,7 @@ def times_of(fields: Fields) -> dict[str, str]:
         kind = KINDS.get(fields.get("kind", ""), KINDS[USUAL])
         end = datetime.fromisoformat(ends) if ends else start + timedelta(hours=kind.hours)
         next_day = end + timedelta(days=1)
-        if end < start and end.date() == start.date() and next_day - start <= _NIGHT:
+        if end < start and end.date() == start.date() and next_day - start <= _OVERNIGHT_MAX:
             end = next_day
         ends = f"{end:%Y-%m-%dT%H:%M}"
     return {"starts_at": begins, "ends_at": ends}

@@ -73,13 +73,13 @@ class _ValueFormatter:
         if name in ("starts_at", "ends_at"):
             return self._visitor.fmt.when(value, self._zone)
         if isinstance(value, dict):
-            return self._of_dict(name, value, other or {})
+            return self._format_dict(name, value, other or {})
         if isinstance(value, list):
             new = [item for item in value if item not in (other or ())]
             return ", ".join(self._items(name, new)) or _NOTHING
         return str(value)
 
-    def _of_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
+    def _format_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
         if "values" in value:
             other_values = other.get("values", {})
             return " / ".join(text for tag, text in value["values"].items() if text != other_values.get(tag))

@@ -30,7 +30,9 @@ async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> Non
     if details and reason and not is_taxed and visitor.api.may(Scope.ADMIN):
         await save_exemption_reason(visitor, details, reason)
     changes = {
-        "categories": [_taxed(event, ticket_type, rate) for ticket_type in event_json(event)["categories"]],
+        "categories": [
+            _with_vat_rate(event, ticket_type, rate) for ticket_type in event_json(event)["categories"]
+        ],
         "returning": returning,
         "returning_until": returning_until(fields) if returning else None,
         "refund_steps": refund_steps(fields) if returning else [],
@@ -47,7 +49,7 @@ async def _save_seller(visitor: Visitor, event_id: str, fields: Fields) -> None:
         await save_branding(visitor, await visitor.api.read(BrandingOut, path), changes, path)
 
 
-def _taxed(event: EventOut, ticket_type: dict[str, Any], rate: object) -> dict[str, Any]:
+def _with_vat_rate(event: EventOut, ticket_type: dict[str, Any], rate: object) -> dict[str, Any]:
     """Return the ticket type with `rate` applied, if it is paid and has the event's highest VAT rate.
 
     A rate of 0 removes the VAT from any ticket type.

@@ -58,7 +58,7 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
 def rows_of(fields: Fields) -> list[int]:
     """Return the row numbers in display order."""
     rows = [int(match[1]) for match in map(_ROW.fullmatch, fields) if match]
-    return sorted(rows, key=lambda row: (_place(fields, row), row))
+    return sorted(rows, key=lambda row: (_sort_position(fields, row), row))
 
 
 def choices_of(fields: Fields, row: int) -> list[str]:
@@ -170,7 +170,7 @@ def edited_text(before: Mapping[str, Any] | None, text: str, event: Mapping[str,
     }
 
 
-def _place(fields: Fields, row: int) -> int:
+def _sort_position(fields: Fields, row: int) -> int:
     place = whole_number(fields.get(f"q{row}.place", ""))
     return row if place is None else place
 

@@ -17,7 +17,7 @@ from veltrix.schemas.rescheduling import RescheduleImpact
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_FOLLOWING_FIELDS: Final = ("programme", "windows", "categories", "check_in_lists")
+_TIME_DEPENDENT_FIELDS: Final = ("programme", "windows", "categories", "check_in_lists")
 
 
 def _times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
@@ -47,7 +47,7 @@ async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) 
 def following_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
     """Return the dependent changes that a series patch needs in addition to the new time."""
     before, after = event_json(event), event_json(impact.event)
-    return {name: after[name] for name in _FOLLOWING_FIELDS if after[name] != before[name]}
+    return {name: after[name] for name in _TIME_DEPENDENT_FIELDS if after[name] != before[name]}
 
 
 async def ask_to_reschedule(

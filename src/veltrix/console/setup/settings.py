@@ -151,7 +151,9 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         event = await read_event(visitor)
         merged = _merge(visitor, fields, event)
         if not merged.is_conflict_free:
-            return await _refuse(visitor, event, part, merged, CHANGED, conflict_messages(visitor, merged))
+            return await _dialog_with_errors(
+                visitor, event, part, merged, CHANGED, conflict_messages(visitor, merged)
+            )
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
         try:
             if response := await _send(
@@ -161,14 +163,16 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         except Problem as problem:
             if problem.code in OUTDATED:
                 continue  # the event was changed concurrently
-            faults = {_input_of(pointer, patch): text for pointer, text in visitor.faults(problem).items()}
-            return await _refuse(visitor, event, part, merged, problem, faults)
+            faults = {
+                _field_for_pointer(pointer, patch): text for pointer, text in visitor.faults(problem).items()
+            }
+            return await _dialog_with_errors(visitor, event, part, merged, problem, faults)
         if part == "item" and "again" in fields:
             return await _next_item(visitor, await read_event(visitor), fields)
         if fields.get("from") == "first_price":
             return visitor.redirect(f"/console/events/{event.id}/vat")
         is_current = fields.get(VERSION) in (None, str(event.version))
-        return visitor.redirect(_back(event, part, fields), "saved" if is_current else "merged")
+        return visitor.redirect(_return_url(event, part, fields), "saved" if is_current else "merged")
     raise Problem("event_busy")
 
 
@@ -289,7 +293,7 @@ async def _next_item(visitor: Visitor, event: EventOut, saved: Fields) -> HttpRe
     return await _dialog(visitor, event, "item", {"added": "1", f"r{len(event.programme)}.day": day})
 
 
-async def _refuse(
+async def _dialog_with_errors(
     visitor: Visitor,
     event: EventOut,
     part: str,
@@ -343,7 +347,7 @@ async def _dialog(
         problem,
         event=event,
         part=name,
-        back=_back(event, name, submitted),
+        back=_return_url(event, name, submitted),
         changed="added" in submitted,
         state=state,
         carried=carried,
@@ -366,12 +370,12 @@ def _with_setting(visitor: Visitor, field: str, fault: str) -> str:
     return next((f"{titles[name]}{colon} {fault}" for name, part in PARTS.items() if part.has(field)), fault)
 
 
-def _back(event: EventOut, part: str, fields: Fields) -> str:
+def _return_url(event: EventOut, part: str, fields: Fields) -> str:
     page = "" if fields.get("from") in ("overview", "first_price") else PARTS[part or "details"].page
     return f"/console/events/{event.id}{page}"
 
 
-def _input_of(pointer: str, patch: Patch) -> str:
+def _field_for_pointer(pointer: str, patch: Patch) -> str:
     """Return the form field for an API error's JSON pointer: by longest matching prefix, else by name."""
     prefix = pointer
     while prefix:

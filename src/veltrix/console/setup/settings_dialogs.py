@@ -179,16 +179,16 @@ class DialogView:
 
     def deadlines(self, name: str, at_start: str) -> Options:
         """Return the deadline options of a field. `at_start` is the value for the start of the event."""
-        hours = _with_typed(_DEADLINE_HOURS, [self._fields.get(name, "")])
+        hours = _with_custom_values(_DEADLINE_HOURS, [self._fields.get(name, "")])
         return [(str(hour or at_start), self._sentences.until(hour)) for hour in (0, *hours)]
 
     def durations(self, name: str) -> Options:
-        minutes = _with_typed(_HOLD_MINUTES, [self._fields.get(name, "")])
+        minutes = _with_custom_values(_HOLD_MINUTES, [self._fields.get(name, "")])
         return [(str(count), self._sentences.duration(count)) for count in minutes]
 
     def reminders(self) -> Options:
         entered = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
-        hours = _with_typed(_REMINDER_HOURS, entered)
+        hours = _with_custom_values(_REMINDER_HOURS, entered)
         return [(f"{REMINDER}{hour}", self._sentences.before_start(hour)) for hour in reversed(hours)]
 
     def terms_options(self) -> Options:
@@ -236,7 +236,7 @@ class DialogView:
         return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
 
 
-def _with_typed(presets: Iterable[int], entered: Iterable[str]) -> list[int]:
+def _with_custom_values(presets: Iterable[int], entered: Iterable[str]) -> list[int]:
     return sorted({*presets, *(whole_number(text[:6]) or 0 for text in entered)} - {0})
 
 

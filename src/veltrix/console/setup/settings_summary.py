@@ -46,11 +46,11 @@ class SettingsSummary:
         sentences, member = self._sentences, self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
         sections = {
-            "event": list(self._about(has_picture=bool(branding.picture))),
+            "event": list(self._event_rows(has_picture=bool(branding.picture))),
             "sale": [
-                self._part("period", sentences.sale_period()),
+                self._dialog_row("period", sentences.sale_period()),
                 Setting("questions", sentences.questions(), f"{self._base}/settings/questions", dialog=False),
-                self._part("waitlist", sentences.waitlist()),
+                self._dialog_row("waitlist", sentences.waitlist()),
             ],
         }
         if {*(self._event.languages or branding.languages), *self._event.title.values} != {
@@ -58,11 +58,11 @@ class SettingsSummary:
         }:
             sections["event"].append(self._translations())
         if self._event.draw:
-            sections["sale"].append(self._part("draw", sentences.allocation()))
+            sections["sale"].append(self._dialog_row("draw", sentences.allocation()))
         elif not (self._is_series or self._event.series):
-            sections["sale"].append(self._part("approval", sentences.approval()))
+            sections["sale"].append(self._dialog_row("approval", sentences.approval()))
             audience = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
-            sections["sale"].append(self._part("invited", audience))
+            sections["sale"].append(self._dialog_row("invited", audience))
         if sentences.is_paid or sentences.payment_methods():
             sections["payment"] = await self._payment()
         if not sentences.is_paid:
@@ -74,25 +74,27 @@ class SettingsSummary:
     def advanced(self) -> Iterator[Setting]:
         event, say = self._event, self._sentences.say
         names = language_names()
-        yield self._part(
+        yield self._dialog_row(
             "languages",
             ", ".join(names.get(tag, tag) for tag in event.languages or self._visitor.offered_languages),
         )
         yield Setting("look", say("look"), f"{self._base}/branding")
         if not (event.draw or self._is_series or event.series):
-            yield self._part("draw", self._sentences.allocation())
-        yield self._part("passing", say("passing_on" if event.passing_on else "no_passing_on"))
+            yield self._dialog_row("draw", self._sentences.allocation())
+        yield self._dialog_row("passing", say("passing_on" if event.passing_on else "no_passing_on"))
         if payment := event.payment:
             if payment.online:
-                yield self._part("holds", say("holds", time=self._sentences.duration(payment.online.minutes)))
+                yield self._dialog_row(
+                    "holds", say("holds", time=self._sentences.duration(payment.online.minutes))
+                )
             if payment.transfer:
                 least_days = limits.TRANSFER_TAKES_MS // limits.DAY_MS if event.transfers_in_time else 0
                 days = max(payment.transfer.ends_days, least_days)
                 until = self._sentences.until(days * 24) if days else say("until_end")
-                yield self._part("transfer", say("transfers", until=until))
-            yield self._part("cash", say("cash" if payment.cash_at_door else "no_cash"))
-            yield self._part("unpaid", self._unpaid_limit())
-        yield self._part("retention", self._retention())
+                yield self._dialog_row("transfer", say("transfers", until=until))
+            yield self._dialog_row("cash", say("cash" if payment.cash_at_door else "no_cash"))
+            yield self._dialog_row("unpaid", self._unpaid_limit())
+        yield self._dialog_row("retention", self._retention())
 
     def endings(self) -> list[Link]:
         """Return the links from the event's header menu that stop the sale or the event."""
@@ -103,22 +105,22 @@ class SettingsSummary:
         names = (language_names().get(tag, tag) for tag in languages_of(self._visitor, self._event)[1:])
         return Setting("translations", ", ".join(names), f"{self._base}/settings/translations", dialog=False)
 
-    def _part(self, name: str, value: str) -> Setting:
+    def _dialog_row(self, name: str, value: str) -> Setting:
         return Setting(name, value, f"{self._base}/settings/{name}")
 
-    def _about(self, *, has_picture: bool) -> Iterator[Setting]:
+    def _event_rows(self, *, has_picture: bool) -> Iterator[Setting]:
         event, sentences, fmt = self._event, self._sentences, self._visitor.fmt
         title, times = sentences.translated(event.title), (event.start_time, event.end_time, event.time_zone)
-        yield self._part(
+        yield self._dialog_row(
             "details", title if event.description else sentences.say("no_description", title=title)
         )
         hours = fmt.hours(*times)
         if schedule := schedule_of(event, fmt):
             yield Setting("time", schedule.summary, f"{self._base}/days", dialog=False)
         else:
-            yield self._part("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
+            yield self._dialog_row("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
         places = [sentences.translated(event.venue) if event.venue else "", event.join_url or ""]
-        yield self._part("venue", " · ".join(filter(None, places)) or sentences.say("not_set"))
+        yield self._dialog_row("venue", " · ".join(filter(None, places)) or sentences.say("not_set"))
         yield Setting(
             "picture", sentences.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
         )
@@ -128,13 +130,15 @@ class SettingsSummary:
 
     async def _payment(self) -> list[Setting]:
         sentences = self._sentences
-        settings = [self._part("methods", sentences.payment_methods() or sentences.say("not_set"))]
+        settings = [self._dialog_row("methods", sentences.payment_methods() or sentences.say("not_set"))]
         if not sentences.is_paid:
             return settings
-        settings.append(self._part("refunds", sentences.refunds()))
+        settings.append(self._dialog_row("refunds", sentences.refunds()))
         if self._event.days:
             settings.append(
-                self._part("prorated", sentences.say("prorated" if self._event.prorated else "not_prorated"))
+                self._dialog_row(
+                    "prorated", sentences.say("prorated" if self._event.prorated else "not_prorated")
+                )
             )
         settings.append(Setting("vat", sentences.vat(), f"{self._base}/vat?from=settings"))
         if not self._visitor.member.events:
@@ -154,7 +158,7 @@ class SettingsSummary:
         return Setting("contact", say("contact", email=email) if email else say("not_set"), href)
 
     def _attendance(self) -> Iterator[Setting]:
-        yield self._part("reminders", self._sentences.reminders())
+        yield self._dialog_row("reminders", self._sentences.reminders())
         if not self._is_series:
             yield Setting("check_in", self._sentences.check_in(), f"{self._base}/door", dialog=False)
 

@@ -47,7 +47,7 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
         "currency": currency_of(event),
         "seats_each": str(event.seats_per_registration),
         "seats_person": str(event.seats_per_person or ""),
-        "one_per_email": _check(event.one_per_email),
+        "one_per_email": _checkbox_value(event.one_per_email),
     }
     keys = [ticket_type.key for ticket_type in types]
     for row, pool in enumerate(_shared_pools(event, types)):
@@ -56,24 +56,24 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
         for row, ticket_type in enumerate(
             ticket_type for ticket_type in types if ticket_type.is_extra == extras
         ):
-            row_fields = {"key": ticket_type.key, "place": str(row)} | _ticket(
+            row_fields = {"key": ticket_type.key, "place": str(row)} | _ticket_type_fields(
                 ticket_type, event, language, now_ms
             )
             if extras:
                 row_fields |= {"group": ticket_type.last.group or ""} | _ticket_type_checkboxes(
                     ticket_type.last.addon_to or [], keys
                 )
-            row_fields |= _steps(ticket_type, capacities, event.time_zone, language)
+            row_fields |= _price_step_fields(ticket_type, capacities, event.time_zone, language)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     for row, discount in enumerate(event.quantity_discounts):
         row_fields = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
-        row_fields |= {"all_tickets": _check(discount.all_tickets)} | _ticket_type_checkboxes(
+        row_fields |= {"all_tickets": _checkbox_value(discount.all_tickets)} | _ticket_type_checkboxes(
             discount.categories, keys
         )
         fields |= {f"d{row}.{name}": text for name, text in row_fields.items()}
     for letter, codes in codes_of(event).items():
         for row, code in enumerate(codes):
-            row_fields = _code(code, event, language) | _ticket_type_checkboxes(code.categories, keys)
+            row_fields = _code_fields(code, event, language) | _ticket_type_checkboxes(code.categories, keys)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     return fields
 
@@ -92,7 +92,9 @@ def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
     return [pool for pool in (event_wide_pool, *others) if pool and pool not in price_areas(event)]
 
 
-def _ticket(ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int) -> Fields:
+def _ticket_type_fields(
+    ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int
+) -> Fields:
     last, zone = ticket_type.last, event.time_zone
     currency, has_ended = last.price.currency, is_over(last.closes_at, now_ms)
     part = last.tax_parts[0] if last.tax_parts else None
@@ -105,7 +107,7 @@ def _ticket(ticket_type: SteppedTicketType, event: EventOut, language: str, now_
         "seats": _limit(ticket_type, event),
         **({"area": area_of(event, ticket_type)} if event.hall else {}),
         "who": HIDDEN if last.hidden else CODE if ticket_type.key in closed_to_public(event) else "",
-        "approval": _check(last.needs_approval),
+        "approval": _checkbox_value(last.needs_approval),
         "tax": percent_text(last.tax_percent, language),
         "part": plain(part.title) if part else "",
         "part_price": amount_text(part.amount_minor, currency, language) if part else "",
@@ -113,8 +115,8 @@ def _ticket(ticket_type: SteppedTicketType, event: EventOut, language: str, now_
         "worth": "0" if last.worth_minor == 0 else amount_text(last.worth_minor, currency, language),
         "opens": local(last.opens_at, zone),
         "closes": "" if has_ended else local(last.closes_at, zone),
-        "off": _check(has_ended),
-        "slots_only": _check(last.days == []),
+        "off": _checkbox_value(has_ended),
+        "slots_only": _checkbox_value(last.days == []),
         **{f"day.{key}": "1" for key in last.days or ()},
     }
 
@@ -131,7 +133,9 @@ def _limit(ticket_type: SteppedTicketType, event: EventOut) -> str:
     )
 
 
-def _steps(ticket_type: SteppedTicketType, capacities: dict[str, int], zone: str, language: str) -> Fields:
+def _price_step_fields(
+    ticket_type: SteppedTicketType, capacities: dict[str, int], zone: str, language: str
+) -> Fields:
     fields: Fields = {}
     for row, step in enumerate(ticket_type.steps):
         title, pool = plain(step.title), step_pool(step, ticket_type.last)
@@ -145,7 +149,7 @@ def _steps(ticket_type: SteppedTicketType, capacities: dict[str, int], zone: str
     return fields
 
 
-def _code(code: Code, event: EventOut, language: str) -> Fields:
+def _code_fields(code: Code, event: EventOut, language: str) -> Fields:
     discount, currency = code.discount, currency_of(event)
     kind, value = "", ""
     if discount and discount.percent is not None:
@@ -169,5 +173,5 @@ def _ticket_type_checkboxes(chosen: list[str], keys: list[str]) -> Fields:
     return {f"for.{key}": "1" for key in keys if key in chosen}
 
 
-def _check(value: bool) -> str:
+def _checkbox_value(value: bool) -> str:
     return "1" if value else ""

@@ -93,12 +93,12 @@ class TicketTypesParser:
     def read(self, row: Row, *, extra: bool) -> None:
         """Parse the row of a ticket type or extra. An empty new row is skipped."""
         ticket = self._existing.get(row.text("key"))
-        if row.text("gone") and self._removed(row, ticket):
+        if row.text("gone") and self._delete(row, ticket):
             return
         if ticket is None and not any(row.text(name) for name in ("title", "price", "open")):
             return
         self._is_reordered = self._is_reordered or (ticket is not None and row.changed("place"))
-        last = self._ticket(row, ticket, extra=extra)
+        last = self._parse_last_step(row, ticket, extra=extra)
         steps = self._steps(row, ticket, last)
         if steps:
             last["after"] = steps[-1]["key"]
@@ -150,7 +150,7 @@ class TicketTypesParser:
             entry["price"]["amount_minor"] or entry["minimum_minor"] is not None for entry in self.categories
         )
 
-    def all_prices(self, keys: Collection[str]) -> list[str]:
+    def price_step_keys(self, keys: Collection[str]) -> list[str]:
         """Return the keys of all price steps of these ticket types."""
         return [entry["key"] for ticket in self._tickets if ticket[-1]["key"] in keys for entry in ticket]
 
@@ -167,10 +167,10 @@ class TicketTypesParser:
         remaining = {entry["key"] for entry in self.categories}
         existing = {ticket_type.key for ticket_type in self._event.categories}
         return [key for key in keys if key in remaining] + [
-            key for key in self.all_prices(keys) if key not in existing
+            key for key in self.price_step_keys(keys) if key not in existing
         ]
 
-    def is_for_all(self, entry: TicketTypeBody) -> bool:
+    def is_public(self, entry: TicketTypeBody) -> bool:
         """Whether the form makes this price step available without a code."""
         return entry["key"] in self._public_keys
 
@@ -182,7 +182,7 @@ class TicketTypesParser:
             return [body[key] for key in before]
         return [*body.values()]
 
-    def places(self) -> dict[str, str]:
+    def fields_by_pointer(self) -> dict[str, str]:
         """Map JSON pointers in the request body to form fields, so that API errors appear at their field."""
         fields = {"/categories": next(iter(self.delete_fields.values()), "")}  # if none is left
         for index, entry in enumerate(self.in_order()):
@@ -227,7 +227,7 @@ class TicketTypesParser:
             capacity = ParseFailure("fewer_than_sold", count=sold // seat_count)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
-    def _removed(self, row: Row, ticket: SteppedTicketType | None) -> bool:
+    def _delete(self, row: Row, ticket: SteppedTicketType | None) -> bool:
         """Record a ticket type's deletion, and return whether it can be left out of the request.
 
         After publication, an existing ticket type can only be hidden.
@@ -240,7 +240,7 @@ class TicketTypesParser:
         self.delete_fields |= dict.fromkeys(ticket.keys, f"{row.prefix}gone")
         return self._is_draft
 
-    def _ticket(self, row: Row, ticket: SteppedTicketType | None, *, extra: bool) -> TicketTypeBody:
+    def _parse_last_step(self, row: Row, ticket: SteppedTicketType | None, *, extra: bool) -> TicketTypeBody:
         """Parse a row into the entry for its last price step."""
         body: TicketTypeBody = (
             self._new(row, extra=extra) if ticket is None else msgspec.to_builtins(ticket.last)
@@ -272,7 +272,7 @@ class TicketTypesParser:
             body |= {"hidden": row.text("who") == HIDDEN, "needs_code": bool(row.text("who"))}
         if row.changed("approval"):
             body["needs_approval"] = bool(row.text("approval"))
-        self._set_places(row, ticket, body)
+        self._set_admits_and_pools(row, ticket, body)
         if extra:
             self._set_extra(row, body)
         else:
@@ -285,13 +285,13 @@ class TicketTypesParser:
         """Create the entry for a new ticket type or extra, with its own pool so that it can be limited
         later.
         """
-        key = self._key(short_name(row.text("title")) or "ticket")
+        key = self._reserve_key(short_name(row.text("title")) or "ticket")
         self._resize(key, row, "seats")
         pools = [key] if extra or not self._house else [self._house, key]
         price = {"amount_minor": 0, "currency": self._currency}
         return {**_NEW, "key": key, "pools": pools, "price": price, "addon_to": [] if extra else None}
 
-    def _key(self, base_key: str) -> str:
+    def _reserve_key(self, base_key: str) -> str:
         key = unique_key(base_key, self._used_keys)
         self._used_keys.add(key)
         return key
@@ -305,7 +305,7 @@ class TicketTypesParser:
             price = price or minimum
         body |= {"price": {"amount_minor": price, "currency": currency}, "minimum_minor": minimum}
 
-    def _set_places(self, row: Row, ticket: SteppedTicketType | None, body: TicketTypeBody) -> None:
+    def _set_admits_and_pools(self, row: Row, ticket: SteppedTicketType | None, body: TicketTypeBody) -> None:
         """Set how many people the ticket admits, and its pools. A donation needs no pool."""
         if row.changed("admits"):
             body["admits"] = row.whole("admits") if row.text("admits") else 1
@@ -338,7 +338,7 @@ class TicketTypesParser:
         if row.changed("group"):
             body["group"] = short_name(row.text("group")) or None
         if self.chosen(row) != self.chosen(row, before=True):
-            body["addon_to"] = self.all_prices(self.chosen(row))
+            body["addon_to"] = self.price_step_keys(self.chosen(row))
         elif body["addon_to"]:
             body["addon_to"] = self.updated_references(body["addon_to"]) or ParseFailure("no_ticket_left")
 
@@ -347,7 +347,7 @@ class TicketTypesParser:
         if pool:
             self._resize(pool, row, "seats")
         elif self._is_draft:
-            pool = self._key(body["key"])
+            pool = self._reserve_key(body["key"])
             self._resize(pool, row, "seats")
             body["pools"] = [*body["pools"], pool]
         else:
@@ -379,7 +379,7 @@ class TicketTypesParser:
         body: TicketTypeBody = (
             msgspec.to_builtins(step)
             if step
-            else {**last, "key": self._key(last["key"]), "after": None, "minimum_minor": None}
+            else {**last, "key": self._reserve_key(last["key"]), "after": None, "minimum_minor": None}
         )
         body |= _shared(last)
         if step is None or step_row.changed("title") or row.changed("title"):
@@ -416,7 +416,7 @@ class TicketTypesParser:
             body["pools"] = ParseFailure("late_limit")
             return
         if step_row.text("sold") and not pool:
-            pool = self._key(body["key"])
+            pool = self._reserve_key(body["key"])
         if pool and self._is_draft and not step_row.text("sold"):
             del self.pools[pool]
             pool = ""

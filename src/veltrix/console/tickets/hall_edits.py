@@ -112,8 +112,11 @@ def count_up_to(field: str, text: str, maximum: int) -> int:
 def selected_seats(section: Section, selection: str) -> list[Seat]:
     """Return the seats named by a selection such as `A-E; K: 5-8`. Raises `Problem` if there are none."""
     parts = [part for part in selection.split(";") if part.strip()]
-    whole_rows = {row for row, _ in _named(section, (f"{rows}: 1" for rows in parts if ":" not in rows))}
-    single_seats = _named(section, (part for part in parts if ":" in part))
+    whole_rows = {
+        row
+        for row, _ in _parse_rows_and_numbers(section, (f"{rows}: 1" for rows in parts if ":" not in rows))
+    }
+    single_seats = _parse_rows_and_numbers(section, (part for part in parts if ":" in part))
     seats = [
         seat
         for row in section.rows
@@ -125,7 +128,7 @@ def selected_seats(section: Section, selection: str) -> list[Seat]:
     return seats
 
 
-def _named(section: Section, lines: Iterable[str]) -> set[tuple[str, str]]:
+def _parse_rows_and_numbers(section: Section, lines: Iterable[str]) -> set[tuple[str, str]]:
     """Parse lines into row names and seat numbers. A name that no row has stands for a table."""
     try:
         seats = Hall(parse_sections(lines)).spots.values()

@@ -99,7 +99,9 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         "/seats_per_person": "seats_person",
         "/payment": "currency",
     }
-    error_fields |= parser.places() | _places_of_codes(form) | _places_of_removed(body, parser)
+    error_fields |= (
+        parser.fields_by_pointer() | _code_fields_by_pointer(form) | _delete_fields_by_pointer(body, parser)
+    )
     for index, row in enumerate(_discount_rows(form)):
         error_fields |= {
             f"/quantity_discounts/{index}/{name}": row.prefix + name for name in ("percent", "min_tickets")
@@ -162,7 +164,7 @@ def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -
             code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE}
         code = code_of(row, code, currency_of(event), event.time_zone)
         if parser.chosen(row) != parser.chosen(row, before=True):
-            code["categories"] = parser.all_prices(parser.chosen(row))
+            code["categories"] = parser.price_step_keys(parser.chosen(row))
         else:
             code["categories"] = _updated_keys(
                 code["categories"], parser, code["label"] or _text_of(event, row.text("key"))
@@ -187,7 +189,7 @@ def _discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str,
         "min_tickets": parse_count(row.text("min_tickets")),
         "percent": parse_count(percent),
         "all_tickets": bool(row.text("all_tickets")),
-        "categories": parser.all_prices(chosen)
+        "categories": parser.price_step_keys(chosen)
         if is_changed
         else _updated_keys(existing.get(row.prefix, []), parser, f"{percent} %"),
     }
@@ -202,7 +204,7 @@ def _is_kept(row: Row) -> bool:
     return not row.text("gone") and any(row.text(name) for name in ("key", "code", "count", "open"))
 
 
-def _places_of_codes(form: Row) -> dict[str, str]:
+def _code_fields_by_pointer(form: Row) -> dict[str, str]:
     """Map the JSON pointers of codes and batches to their form fields."""
     by_pointer: dict[str, str] = {}
     fields = {"": "code", "/discount": "value", "/uses": "uses", "/count": "count", "/closes_at": "until"}
@@ -223,12 +225,12 @@ def _open_to_all(
     closed = closed_to_public(event)
     is_event_locked = event.needs_access_code
     if not any(
-        parser.is_for_all(ticket_type) and (is_event_locked or ticket_type["key"] in closed)
+        parser.is_public(ticket_type) and (is_event_locked or ticket_type["key"] in closed)
         for ticket_type in parser.categories
     ):
         return
     for ticket_type in parser.categories:
-        ticket_type["needs_code"] = not parser.is_for_all(ticket_type)
+        ticket_type["needs_code"] = not parser.is_public(ticket_type)
     for code in (code for group in codes.values() for code in group if code["locks"]):
         code["locks"] = False
         code["categories"] = code["categories"] or [ticket_type["key"] for ticket_type in parser.categories]
@@ -274,7 +276,7 @@ def _updated_keys(keys: list[str], parser: TicketTypesParser, name: str) -> list
     return ParseFailure("still_needed", given=name, key=keys[0]) if keys and not kept else kept
 
 
-def _places_of_removed(body: Mapping[str, Any], parser: TicketTypesParser) -> dict[str, str]:
+def _delete_fields_by_pointer(body: Mapping[str, Any], parser: TicketTypesParser) -> dict[str, str]:
     """Map the pointers of entries that still need a deleted ticket type to the field that deleted it."""
     lists = {name: body[name] for name in (*_CODES.values(), "check_in_lists", "quantity_discounts")}
     lists["form/questions"] = body.get("form", {}).get("questions", [])

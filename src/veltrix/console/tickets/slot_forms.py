@@ -75,14 +75,14 @@ def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
     type_keys = _ticket_type_keys(event, body, form, addon_title)
     for key, title, place in rows:
         item = {"title": None, "slots": {"key": key, "categories": type_keys, "place": None}}
-        body["programme"].append(_filled_in(item, row_times(event, form), form, title, place))
+        body["programme"].append(_fill_item(item, row_times(event, form), form, title, place))
     return _patch(event, body)
 
 
 def changed_row(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) -> _Body:
     """Return the patch that applies the form to an existing row. Raises `Problem`."""
     body = _editable(event)
-    item = _filled_in(_item(body, row), times, form, form.text("title"), form.text("place"))
+    item = _fill_item(_item(body, row), times, form, form.text("title"), form.text("place"))
     if item["slots"]["count"] < row.count and event.status != "draft":
         raise invalid_body(FieldFault("/until", "slots_missing", {"given": form.text("title")}))
     return _patch(event, body)
@@ -153,7 +153,7 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> li
     return [key]
 
 
-def _filled_in(item: _Body, times: RowTimes, form: Row, title: str, place: str) -> _Body:
+def _fill_item(item: _Body, times: RowTimes, form: Row, title: str, place: str) -> _Body:
     if not title:
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)

@@ -94,11 +94,13 @@ class SlotPages:
         if "preview" in fields:
             return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):
-            times = _typed_times(event, row, fields)
+            times = _submitted_times(event, row, fields)
             patch = changed_row(event, Row(fields, {}), row.settings, times)
-            if not confirmed(fields) and (people := await _moved_people(visitor, event, row, times, fields)):
+            if not confirmed(fields) and (
+                people := await _count_affected_orders(visitor, event, row, times, fields)
+            ):
                 return ask_confirmation(
-                    visitor, event, fields, "move_slots", people, _in_words(visitor, event, times)
+                    visitor, event, fields, "move_slots", people, _format_times(visitor, event, times)
                 )
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event, row), "saved")
@@ -113,7 +115,7 @@ class SlotPages:
         (event, row), slot_key = await _event_and_row(visitor), fields.get("slot", "")
         slots = _to_cancel(visitor, event, row, slot_key)
         with on_problem(_cancel_dialog, visitor, event, row, slot_key):
-            if _has_bookings(event):
+            if _can_have_bookings(event):
                 body = {"slots": [slot.key for slot in slots]}
                 await visitor.api.post(f"/v1/events/{event.id}/slots/cancel", body, key=fields.get("key", ""))
             else:
@@ -133,7 +135,7 @@ def _kind_of(event: EventOut, row: SlotRowView) -> str:
     return ONLY if any(ticket.days == [] for ticket in tickets) else EXTRA
 
 
-def _has_bookings(event: EventOut) -> bool:
+def _can_have_bookings(event: EventOut) -> bool:
     """Whether the event can have bookings: drafts have none, and a series has them on its occurrences."""
     return event.status != "draft" and not event.id.startswith(SERIES)
 
@@ -154,7 +156,7 @@ def _to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: st
     """Return the slot with this key or, without a key, the row's slots that are not over."""
     if slot_key:
         return [slot for slot in row.slots if slot.key == slot_key]
-    now_ms = visitor.fmt.now_ms if _has_bookings(event) else 0
+    now_ms = visitor.fmt.now_ms if _can_have_bookings(event) else 0
     return [slot for slot in row.slots if now_ms < (parse_instant(slot.end_time) or 0)] or row.slots
 
 
@@ -167,7 +169,7 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
 
 async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> list[SlotBooking]:
     keys, bookings, cursor = {slot.key for slot in slots}, list[SlotBooking](), ""
-    while slots and _has_bookings(event):
+    while slots and _can_have_bookings(event):
         path = f"/v1/events/{event.id}/slots/bookings"
         page = await visitor.api.read(
             SlotBookingPage, path, item=slots[0].item, limit=limits.PAGE_MAX_ROWS, cursor=cursor
@@ -178,12 +180,12 @@ async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut])
     return bookings
 
 
-def _typed_times(event: EventOut, row: SlotRowView | None, fields: Fields) -> RowTimes:
+def _submitted_times(event: EventOut, row: SlotRowView | None, fields: Fields) -> RowTimes:
     stays_on_day = row is not None and row.settings.day == fields.get("day")
     return row_times(event, Row(fields, {}), row.slots[0].start_time if row and stays_on_day else "")
 
 
-def _in_words(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
+def _format_times(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
     starts_ms, fmt = times.starts_ms, visitor.fmt
     if event.id.startswith(SERIES):
         when = fmt.hours(starts_ms.start, starts_ms.stop, event.time_zone)
@@ -192,7 +194,7 @@ def _in_words(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
     return f"{when} · {visitor.text['slots']['slot_count'].format(count=len(starts_ms))}"
 
 
-async def _moved_people(
+async def _count_affected_orders(
     visitor: Visitor, event: EventOut, row: SlotRowView, times: RowTimes, fields: Fields
 ) -> int:
     """Count the orders whose time or place changes. For a series, the result is an upper bound."""
@@ -206,7 +208,7 @@ async def _moved_people(
     return len({booking.registration for booking in await _bookings(visitor, event, row.slots)})
 
 
-def _mailed(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
+def _mail_hint(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
     """Return the sentence that says how many people will be mailed; empty if there are no bookings."""
     people = len({booking.registration for booking in bookings})
     return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
@@ -226,7 +228,7 @@ async def _form(
         faults[name if name in fields and name != "key" else fallback] = text
     resolved = ""
     with suppress(Problem):  # saving explains the fault
-        resolved = _in_words(visitor, event, _typed_times(event, row, fields))
+        resolved = _format_times(visitor, event, _submitted_times(event, row, fields))
     return visitor.page(
         "slot_form.html",
         problem,
@@ -259,7 +261,7 @@ async def _cancel_dialog(
         slots=slots,
         back=_path(event, row),
         booked=len(bookings),
-        mailed=_mailed(visitor, bookings),
+        mailed=_mail_hint(visitor, bookings),
         reasons=list(visitor.faults(problem).values()),
         refund=visitor.fmt.money(refund_minor, currency_of(event)) if refund_minor else "",
     )

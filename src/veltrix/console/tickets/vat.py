@@ -55,7 +55,7 @@ class VatPages:
         except Problem as problem:
             faults = {error_field: next(iter(visitor.faults(problem).values()), "")}
             return await _page(visitor, event, fields, problem, faults)
-        return visitor.redirect(_back(visitor, event), "saved")
+        return visitor.redirect(_return_url(visitor, event), "saved")
 
 
 def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
@@ -70,7 +70,7 @@ def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[d
     return type_bodies
 
 
-def _back(visitor: Visitor, event: EventOut) -> str:
+def _return_url(visitor: Visitor, event: EventOut) -> str:
     tab = visitor.query.get("from")
     return f"/console/events/{event.id}" + (f"/{tab}" if tab in _TABS else "")
 
@@ -86,7 +86,7 @@ async def _page(
         "vat.html",
         problem,
         event=event,
-        back=_back(visitor, event),
+        back=_return_url(visitor, event),
         fields=fields,
         faults=faults or {},
         own_rates=[text_of(ticket.last.title, visitor) for ticket in with_own_vat(event)],

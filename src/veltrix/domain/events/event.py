@@ -435,7 +435,7 @@ class EventSpec:
     def is_addon_row(self, row: SlotRow) -> bool:
         return any(
             ticket_type and ticket_type.addon_to is not None
-            for ticket_type in map(self.category, row.categories)
+            for ticket_type in map(self.ticket_type, row.categories)
         )
 
     @property
@@ -468,7 +468,7 @@ class EventSpec:
         """The access code with that hash, if there is one."""
         return next((code for code in self.access_codes if code.hash == hashed), None)
 
-    def category(self, key: str) -> TicketType | None:
+    def ticket_type(self, key: str) -> TicketType | None:
         """Return the ticket type with this key, if any."""
         for ticket_type in self.categories:
             if ticket_type.key == key:
@@ -477,7 +477,7 @@ class EventSpec:
 
     def is_donation(self, key: str) -> bool:
         """Whether the ticket type with this key admits nobody."""
-        ticket_type = self.category(key)
+        ticket_type = self.ticket_type(key)
         return ticket_type is not None and not ticket_type.admits
 
     def check_in_list(self, key: str) -> CheckInList | None:
@@ -517,7 +517,7 @@ class EventSpec:
 
     def day_admits(self, key: str, categories: Collection[str]) -> bool:
         """Whether a ticket with these ticket type and add-on keys is valid on the day `key`."""
-        for ticket_type in map(self.category, categories):
+        for ticket_type in map(self.ticket_type, categories):
             if ticket_type and ticket_type.valid_days is not None and key not in ticket_type.valid_days:
                 return False
         return all(entry.admits(categories) for entry in self.check_in_lists if entry.key == key)

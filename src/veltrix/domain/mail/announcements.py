@@ -75,14 +75,14 @@ def _periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
     return days | {key: (slot.starts_ms, slot.ends_ms) for key, slot in reference_slots(spec).items()}
 
 
-class OwnMove(NamedTuple):
+class ScheduleMove(NamedTuple):
     """The previous and the present time of a day or slot for which somebody has a ticket."""
 
     old: Day
     new: Day
 
 
-def own_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> tuple[OwnMove, ...]:
+def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> tuple[ScheduleMove, ...]:
     """Return the days and slots in an attendee's schedule that moved in event `version` or later."""
     previous = {time.key: time for time in event.moves.previous if time.version >= version}
     moves = []
@@ -93,7 +93,7 @@ def own_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> 
             starts, ends = (
                 local_time(at_ms + later_ms, event.spec.time_zone) for at_ms in (time.starts_ms, time.ends_ms)
             )
-            moves.append(OwnMove(Day(period.key, starts, ends), period))
+            moves.append(ScheduleMove(Day(period.key, starts, ends), period))
     return tuple(moves)
 
 

@@ -19,10 +19,10 @@ _GENERIC: Final = frozenset({"5.0.0", "5.1.0", "5.5.0"})
 # RFC 3463, 3.2: other 5.1.x are about the sender. 5.1.10: RFC 7505; 5.1.351: Microsoft's unknown recipient;
 # 5.2.1: the mailbox is disabled; 5.4.4: the domain has no host that takes mail.
 _NO_MAILBOX_STATUS: Final = re.compile(r"5\.1\.(?:[1-6]|10|351)|5\.2\.1|5\.4\.4")
-_WHAT: Final = "user|mailbox|recipient|address|account"
+_RECIPIENT_NOUNS: Final = "user|mailbox|recipient|address|account"
 _NO_MAILBOX_WORDS: Final = re.compile(
-    rf"(?:no such|unknown) (?:{_WHAT})(?! error)|(?:{_WHAT}) unknown"
-    rf"|(?:{_WHAT}) (?:\S+ )?(?:not found|does not exist|doesn't exist|is unknown)"
+    rf"(?:no such|unknown) (?:{_RECIPIENT_NOUNS})(?! error)|(?:{_RECIPIENT_NOUNS}) unknown"
+    rf"|(?:{_RECIPIENT_NOUNS}) (?:\S+ )?(?:not found|does not exist|doesn't exist|is unknown)"
     r"|5\.5\.0 .{0,60}mailbox unavailable"  # Outlook.com; elsewhere these words also stand for a policy
 )
 _OTHER_CAUSE_WORDS: Final = re.compile(

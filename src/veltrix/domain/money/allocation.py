@@ -116,7 +116,7 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
     if not (claims or price_minor or fee_minor):
         return
     if not claims or ticket.number not in books.rates or books.rates[ticket.number][0] != ticket.category:
-        books.rates[ticket.number] = ticket.category, rates_of(event.spec.category(ticket.category))
+        books.rates[ticket.number] = ticket.category, rates_of(event.spec.ticket_type(ticket.category))
     shares = Counter[str]()
     prices = [claim for claim in claims if claim.pot is Pot.PRICE]
     if _has_lapsed(event, registration, ticket):
@@ -192,7 +192,7 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
     for claim in claims:
         if claim.pot is Pot.FEE:
             own_positions = [
-                position for position in _free(books, claim.seat) if position.order == claim.order
+                position for position in _free_positions(books, claim.seat) if position.order == claim.order
             ]
             for position, part_minor in _shares(books, registration, own_positions, unpaid[claim]):
                 books.move(
@@ -200,11 +200,11 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
                 )
                 unpaid[claim] -= part_minor
     for claim in claims:
-        for position, part_minor in in_turn(unpaid[claim], _usable(books, claim)):
+        for position, part_minor in in_turn(unpaid[claim], _usable_funds(books, claim)):
             books.move(position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor)
 
 
-def _free(books: Bookkeeper, number: int) -> list[Position]:
+def _free_positions(books: Bookkeeper, number: int) -> list[Position]:
     """Return the released and undecided positions of a ticket."""
     return [key for key in books.funds if key.seat == number and key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)]
 
@@ -222,7 +222,7 @@ def _shares(
     return list(parts.items())
 
 
-def _usable(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]:
+def _usable_funds(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]:
     """Return the positions that may pay a charge, with their amounts, in order of preference."""
     pots = _PAY_FEES if claim.pot is Pot.FEE else _PAY_PRICES
 
@@ -262,7 +262,7 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
     limits = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats}
     spare_minor = sum(limits.values())
     for number in sorted(ticket_numbers, reverse=True):  # 0 (no ticket) is last, and gets the unused limits
-        positions = _free(books, number)
+        positions = _free_positions(books, number)
         retainable = [key for key in positions if not (books.is_online(key) and (has_expired or not number))]
         if not number and event.status is EventStatus.CANCELLED:
             retainable = [key for key in retainable if key.pot is Pot.UNDECIDED]

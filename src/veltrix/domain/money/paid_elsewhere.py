@@ -21,12 +21,14 @@ from veltrix.domain.orders.registration import ACTIVE, Arrangement, Registration
 
 def elsewhere_refund_minor(event: Event, registration: Registration) -> int:
     """Return the amount that the organizer has yet to refund or decide about."""
-    return sum(_open_minor(event, registration, ticket) for ticket in registration.seats if ticket.arranged)
+    return sum(
+        _unsettled_minor(event, registration, ticket) for ticket in registration.seats if ticket.arranged
+    )
 
 
 def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
     after.seats = tuple(
-        _add_settled_amount(ticket, _open_minor(event, after, ticket)) for ticket in after.seats
+        _add_settled_amount(ticket, _unsettled_minor(event, after, ticket)) for ticket in after.seats
     )
 
 
@@ -53,7 +55,7 @@ def _was_paid(ticket: Ticket) -> bool:
     )
 
 
-def _open_minor(event: Event, registration: Registration, ticket: Ticket) -> int:
+def _unsettled_minor(event: Event, registration: Registration, ticket: Ticket) -> int:
     is_rebooked = ticket.active and registration.account and registration.account.rebooked
     if ticket.arranged is UNSET or not _was_paid(ticket) or ticket.passed_on or is_rebooked:
         return 0

@@ -90,11 +90,11 @@ def quote(
     type_keys = ticket_types_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
     remaining, granted, waiting = Counter(free), [], set()
     remaining.subtract(
-        pool for ticket_type in filter(None, map(spec.category, type_keys)) for pool in ticket_type.pools
+        pool for ticket_type in filter(None, map(spec.ticket_type, type_keys)) for pool in ticket_type.pools
     )
     for index, (ticket, key) in enumerate(zip(tickets, type_keys, strict=True)):
         addons = []
-        for addon in filter(None, map(spec.category, ticket.addons)):
+        for addon in filter(None, map(spec.ticket_type, ticket.addons)):
             if all(remaining[pool] > 0 for pool in addon.pools):
                 remaining.subtract(addon.pools)
             elif spec.waitlist is None:
@@ -120,7 +120,7 @@ def price_lines(
     for index, ticket in enumerate(tickets):
         code = applied.code if applied is not None and group_starts[index] in covered else None
         for key in (ticket.category, *ticket.addons):
-            ticket_type = spec.category(key)
+            ticket_type = spec.ticket_type(key)
             if ticket_type and key == ticket.category and group_starts[index] != index:
                 lines.append(QuoteLine(index, ticket_type, 0, 0, uses_code=False, is_included=True))
             elif ticket_type:
@@ -168,7 +168,7 @@ def group_prices(
             percents[key] = max(percents[key], discount.percent)
     prices = {}
     for key, (type_key, price) in tickets.items():
-        currency = (spec.category(type_key) or spec.categories[0]).currency
+        currency = (spec.ticket_type(type_key) or spec.categories[0]).currency
         reduced_minor = price.full_minor - refund_minor(price.full_minor, percents[key], currency)
         prices[key] = replace(price, charged_minor=min(price.single_minor, reduced_minor))
     return prices
@@ -332,7 +332,7 @@ def all_steps(spec: EventSpec, key: str) -> list[TicketType]:
 
     Restricted steps are included only if the ticket type is itself restricted.
     """
-    ticket_type = spec.category(key)
+    ticket_type = spec.ticket_type(key)
     code = (
         AccessCode("") if ticket_type and (ticket_type.hidden or key in locked_ticket_types(spec)) else None
     )
@@ -376,7 +376,7 @@ def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> li
     If several types follow a step, the first one available to the buyer is used.
     """
     steps: list[TicketType] = []
-    step = spec.category(key)
+    step = spec.ticket_type(key)
     while step is not None and step not in steps:
         steps.append(step)
         followers = (other for other in spec.categories if other.after == steps[-1].key)
@@ -389,7 +389,7 @@ def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str
     chain.
     """
     seen = {key}
-    while (step := spec.category(key)) is not None and step.after is not None and step.after not in seen:
+    while (step := spec.ticket_type(key)) is not None and step.after is not None and step.after not in seen:
         earlier = price_steps(spec, step.after, code)
         if earlier[1:2] != [step] or not _is_step_for(spec, step, earlier[0], code):
             break

@@ -22,10 +22,10 @@ from veltrix.domain.orders.registration import (
 )
 
 _HOUR_MS: Final = 3_600_000
-_ALL: Final = 100
-_COINS: Final = {"MGA": 100}
+_FULL_PERCENT: Final = 100
+_SMALLEST_AMOUNTS: Final = {"MGA": 100}
 """The smallest payable amount in minor units, by currency. Providers accept only whole Malagasy ariary."""
-_COIN_OF_THOUSANDTHS: Final = 10
+_SMALLEST_THREE_DECIMAL_AMOUNT: Final = 10
 """The smallest amount that providers accept in currencies with three decimals, in minor units."""
 
 
@@ -86,7 +86,7 @@ def promised_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRe
     """Return the best combination of the terms at purchase and the current terms, earliest deadline first."""
     purchase_terms = UNSET if registration.payment is UNSET else registration.payment.promised
     if purchase_terms is UNSET:  # the organizer decides, unless the current terms give a full refund
-        return tuple(step for step in _promised_now_to(spec, registration) if step.percent == _ALL)
+        return tuple(step for step in _promised_now_to(spec, registration) if step.percent == _FULL_PERCENT)
     return best_steps((*purchase_terms, *_promised_now_to(spec, registration)))
 
 
@@ -115,10 +115,10 @@ def percent_back(spec: EventSpec, registration: Registration, now_ms: int) -> in
     The organizer decides if there were no terms at the purchase and the current terms give no full refund.
     """
     if may_return_moved(spec, registration, now_ms):
-        return _ALL
+        return _FULL_PERCENT
     current_percent = percent_of(_promised_now_to(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
-        return _ALL if current_percent == _ALL else None
+        return _FULL_PERCENT if current_percent == _FULL_PERCENT else None
     return max(current_percent, percent_of(registration.payment.promised, now_ms))
 
 
@@ -155,7 +155,7 @@ def may_return(spec: EventSpec, registration: Registration, now_ms: int) -> bool
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:
     """Return a percentage of a price, rounded up to an amount that can be paid."""
-    return part_minor(price_minor, percent, _ALL, currency)
+    return part_minor(price_minor, percent, _FULL_PERCENT, currency)
 
 
 def ticket_refund_minor(ticket: Ticket, percent: int) -> int:
@@ -168,7 +168,11 @@ def ticket_refund_minor(ticket: Ticket, percent: int) -> int:
 
 def coin_minor(currency: str) -> int:
     """The smallest amount that payment providers move, in minor units."""
-    return _COIN_OF_THOUSANDTHS if MINOR_DIGITS.get(currency) == 3 else _COINS.get(currency, 1)
+    return (
+        _SMALLEST_THREE_DECIMAL_AMOUNT
+        if MINOR_DIGITS.get(currency) == 3
+        else _SMALLEST_AMOUNTS.get(currency, 1)
+    )
 
 
 def part_minor(price_minor: int, numerator: int, denominator: int, currency: str) -> int:
@@ -183,7 +187,7 @@ def check_steps(spec: EventSpec) -> str | None:
         return "refund_steps_many"
     previous = None
     for step in spec.refund_steps:
-        if not 0 <= step.hours <= limits.RETURNING_UNTIL_MAX_H or not 1 <= step.percent <= _ALL:
+        if not 0 <= step.hours <= limits.RETURNING_UNTIL_MAX_H or not 1 <= step.percent <= _FULL_PERCENT:
             return "refund_step"
         if previous is not None and (step.hours >= previous.hours or step.percent >= previous.percent):
             return "refund_steps_order"

@@ -108,7 +108,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
     late_join, draft = _late_join(spec, now_ms), replace(after)
 
     def priced_now(ticket: Ticket) -> Ticket:
-        ticket_type = spec.category(ticket.category)
+        ticket_type = spec.ticket_type(ticket.category)
         if not (ticket.active and ticket_type) or ticket.addon or ticket_type.minimum_minor is not None:
             return ticket
         if ticket.list_minor is not UNSET:

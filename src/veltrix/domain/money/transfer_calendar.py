@@ -13,7 +13,7 @@ def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
     transfer = spec.payment.transfer if spec.payment else None
     if transfer is None or (transfer.ends_days and not transfer.offered(now_ms, spec.starts_ms())):
         return False
-    return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _needed_ms(spec, now_ms)
+    return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _must_arrive_ms(spec, now_ms)
 
 
 def transfer_due_ms(spec: EventSpec, now_ms: int, usual_ms: int) -> int:
@@ -21,7 +21,7 @@ def transfer_due_ms(spec: EventSpec, now_ms: int, usual_ms: int) -> int:
 
     A buyer who gets a seat at short notice, such as from the waitlist, has until the start.
     """
-    if not spec.transfers_in_time or (needed_ms := _needed_ms(spec, now_ms)) <= now_ms:
+    if not spec.transfers_in_time or (needed_ms := _must_arrive_ms(spec, now_ms)) <= now_ms:
         return usual_ms
     has_time = now_ms + limits.TRANSFER_TAKES_MS <= needed_ms
     return min(usual_ms, needed_ms - limits.TRANSFER_DUE_LEAD_MS if has_time else needed_ms)
@@ -36,7 +36,7 @@ def grace_end_ms(spec: EventSpec, due_ms: int) -> int:
     return min(due_ms + spec.transfer_grace_days * limits.PAYMENT_DAY_S * 1000, last_ms)
 
 
-def _needed_ms(spec: EventSpec, now_ms: int) -> int:
+def _must_arrive_ms(spec: EventSpec, now_ms: int) -> int:
     """Return when the money must arrive: at the event's start or, once it has begun, on the first day that
     a transfer can reach.
     """

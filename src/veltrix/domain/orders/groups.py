@@ -14,7 +14,7 @@ from veltrix.domain.events.event import EventSpec
 
 def seat_count(spec: EventSpec, key: str) -> int:
     """Return how many seats one ticket of this type takes, or 1 for an unknown type."""
-    ticket_type = spec.category(key)
+    ticket_type = spec.ticket_type(key)
     return ticket_type.seat_count if ticket_type else 1
 
 

@@ -624,7 +624,7 @@ class Registration:
         """Return the reserved seat that the ticket occupies, if any."""
         return ticket.spot if ticket.spot is not UNSET and ticket.active and self.status in SEATED else None
 
-    def spots(self) -> dict[int, str]:
+    def reserved_seats(self) -> dict[int, str]:
         """Return the occupied reserved seats, by ticket number."""
         return {ticket.number: seat for ticket in self.seats if (seat := self.seat_of(ticket))}
 

@@ -87,7 +87,7 @@ def _new_addon(
     If the ticket had the same add-on before, its number is reused unless it bears a cancellation fee, so that
     a registration cannot grow without bound.
     """
-    ticket_type = context.event.spec.category(key)
+    ticket_type = context.event.spec.ticket_type(key)
     assert ticket_type is not None, "an unknown ticket type is refused"
     reusable = (
         item.number
@@ -112,7 +112,7 @@ def ordered_addons(context: Context, registration: Registration, body: Register)
         free = event.free_seats()
         take_seats(free, event.need_of(ticket_kinds(body)))
     for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
-        ticket_type = event.event.spec.category(chosen.category)
+        ticket_type = event.event.spec.ticket_type(chosen.category)
         assert ticket_type is not None, "an unknown ticket type is refused"
         addon = Ticket(number, ticket_type.key, ticket_type.price_minor, ticket_type.currency)
         addon.slot = ordered_slot(body, number - event.next_seat)
@@ -185,7 +185,7 @@ def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str]
     spec, (key, slot_key) = context.event.spec, split_seat_kind(kind)
     others = [split_seat_kind(other) for other in other_kinds]
     other_addons, other_slots = [other for other, _ in others], [slot for _, slot in others if slot]
-    ticket_type = spec.category(key)
+    ticket_type = spec.ticket_type(key)
     if ticket_type is None or not ticket_type.adds_to(ticket_key) or spec.is_donation(ticket_key):
         return f"{key!r} is not an add-on to {ticket_key!r}"
     if slot := find_slot(spec, slot_key):
@@ -196,7 +196,7 @@ def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str]
     elif len(other_addons) - len(other_slots) >= limits.ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
     for other_key in other_addons:
-        other = spec.category(other_key)
+        other = spec.ticket_type(other_key)
         if ticket_type.group is not None and other is not None and other.group == ticket_type.group:
             return f"{key!r} and {other_key!r} cannot be chosen together"
     return None
@@ -214,17 +214,19 @@ def move_conflict(
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
     if (
-        len({ticket_type.admits for ticket_type in map(spec.category, (key, item.category)) if ticket_type})
+        len(
+            {ticket_type.admits for ticket_type in map(spec.ticket_type, (key, item.category)) if ticket_type}
+        )
         > 1
     ):
         return f"{key!r} is for another number of people than the ticket"
     for addon in addons:
-        ticket_type, slot = spec.category(addon.category), find_slot(spec, addon.slot)
+        ticket_type, slot = spec.ticket_type(addon.category), find_slot(spec, addon.slot)
         if (ticket_type and not ticket_type.adds_to(key)) or (slot and not is_on_days_of(spec, key, slot)):
             return f"the ticket has add-on {addon.category!r}, which does not go with {key!r}"
     return None
 
 
 def _is_ticket(context: Context, key: str) -> bool:
-    ticket_type = context.event.spec.category(key)
+    ticket_type = context.event.spec.ticket_type(key)
     return ticket_type is not None and ticket_type.addon_to is None

@@ -163,7 +163,7 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
     spec = context.event.spec
     off_sale: str | None = None
     for key in (*body.categories, *(addon.category for addon in body.addons or ())):
-        ticket_type = spec.category(key)
+        ticket_type = spec.ticket_type(key)
         if ticket_type is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
         if not is_on_sale(context, ticket_type, context.channel):
@@ -188,7 +188,7 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
 
 def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
     """Refuse if an existing order with this access code cannot get the ticket type."""
-    ticket_type = context.event.spec.category(key)
+    ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
     has_ended = context.has(Fix.ONE_ADMISSION) and context.event.spec.ends_ms() <= context.now_ms
@@ -241,7 +241,7 @@ def price_refusal(context: Context, body: Register) -> Decided | None:
     if body.prices is UNSET:
         return None
     for key, price_minor in zip(body.categories, body.prices, strict=False):
-        ticket_type = context.event.spec.category(key)
+        ticket_type = context.event.spec.ticket_type(key)
         if price_minor is None or ticket_type is None:
             continue
         if ticket_type.minimum_minor is None and not states_prices(context, body):

@@ -131,7 +131,7 @@ def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[Invo
 
     The lines use the ticket type's current rates, so that an organizer can correct a wrong rate.
     """
-    key, price_minor, ticket_type = charge.category, charge.amount_minor, spec.category(charge.category)
+    key, price_minor, ticket_type = charge.category, charge.amount_minor, spec.ticket_type(charge.category)
     if ticket_type is None:
         parts = spread(price_minor, dict(charge.rates))
         return [InvoiceLine(key, key, (), part_minor, tax_bp) for tax_bp, part_minor in parts.items()]

@@ -181,7 +181,7 @@ def _why_organizer_moves(context: Context, registration: Registration, key: str)
     spec = context.event.spec
     if registration.visit is not UNSET or pass_terms_of(spec, registration):
         return "a card is for one kind of ticket"
-    ticket_type, is_decided = spec.category(key), registration.status is not RegistrationStatus.APPLIED
+    ticket_type, is_decided = spec.ticket_type(key), registration.status is not RegistrationStatus.APPLIED
     if is_decided and ticket_type is not None and ticket_type.needs_approval:
         return f"people apply for category {key!r}"
     return None
@@ -197,7 +197,7 @@ def _apply_move(
 ) -> Ticket | Decided:
     """Return the ticket with its new type or slot and its new price, or a refusal."""
     event, spec, (key, slot) = context.event_state, context.event.spec, split_seat_kind(kind)
-    source, target = spec.category(ticket.category), spec.category(key)
+    source, target = spec.ticket_type(ticket.category), spec.ticket_type(key)
     assert source is not None, "a published event keeps its categories"
     assert target is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
@@ -241,7 +241,7 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
     if context.by_registrant and (refusal := _companion_refusal(context, registration, body)):
         return refusal
     event = context.event_state
-    ticket_type = event.event.spec.category(body.category)
+    ticket_type = event.event.spec.ticket_type(body.category)
     if ticket_type is None or ticket_type.addon_to is not None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
     if refusal := ticket_type_refusal(context, body.category, None):

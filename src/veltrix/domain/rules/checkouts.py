@@ -33,7 +33,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     even if their deadline has passed meanwhile. A checkout that was closed meanwhile is not reopened.
     """
     stored = context.event_state.registrations.get(body.registration)
-    if body.longer and stored is not None and _open_checkout(stored, body.payment) is None:
+    if body.longer and stored is not None and _find_open_checkout(stored, body.payment) is None:
         return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} cannot be paid any more")
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
@@ -70,7 +70,7 @@ def close_payment(context: Context, body: ClosePayment) -> Decided:
     registration = find_for_bookkeeping(context, body.registration, detail)
     if isinstance(registration, Decided):
         return registration
-    checkout = _open_checkout(registration, body.payment)
+    checkout = _find_open_checkout(registration, body.payment)
     if checkout is None:
         return accepted()
     after = _with_checkout(context, registration, UNSET)
@@ -107,7 +107,7 @@ def _extend_hold(
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=PAYMENT_OPENED))
 
 
-def _open_checkout(registration: Registration, checkout_id: str) -> OpenedPayment | None:
+def _find_open_checkout(registration: Registration, checkout_id: str) -> OpenedPayment | None:
     checkout = payment_of(registration).opened
     return checkout if checkout is not UNSET and checkout.id == checkout_id else None
 

@@ -37,7 +37,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
-from veltrix.domain.slots.spanning import spanning, with_earlier_start
+from veltrix.domain.slots.spanning import extended_to_last_slot, with_earlier_start
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.validation.event import (
     Fault,
@@ -104,7 +104,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     elif faults := change_faults(context, spec):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     else:
-        after = _announced(context, spec, body.note, silent=bool(body.silent))
+        after = _with_announced_spec(context, spec, body.note, silent=bool(body.silent))
         if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
             changed = ""  # the only change was an earlier end, which the time slots prevent
         if not changed and after.changes == event.changes:
@@ -139,12 +139,12 @@ def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:
 
 def spanned(context: Context, spec: EventSpec) -> EventSpec:
     """Return the specification extended to the end of its last slot, if the rules version does that."""
-    return spanning(spec) if context.has(Fix.RESCHEDULING) else spec
+    return extended_to_last_slot(spec) if context.has(Fix.RESCHEDULING) else spec
 
 
 def _is_withdrawn(context: Context, changed: TicketType) -> bool:
     """Whether this change or an earlier one has cut the ticket type's sale short."""
-    stored = context.event.spec.category(changed.key)
+    stored = context.event.spec.ticket_type(changed.key)
     closes_ms = changed.window.closes_ms if changed.window else None
     if stored is None or closes_ms is None or closes_ms > context.now_ms + limits.WITHDRAWAL_TOLERANCE_MS:
         return False
@@ -175,7 +175,7 @@ def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
     return with_lifted_day_limits(spec)
 
 
-def _announced(
+def _with_announced_spec(
     context: Context, spec: EventSpec, note: str | UnsetType = UNSET, *, silent: bool = False
 ) -> Event:
     """Return the event's next version with `spec`, recording changes of time or venue for announcements."""
@@ -193,7 +193,7 @@ def _announced(
     moves = event.moves
     if context.has(Fix.RESCHEDULING):  # an extension caused by slots is not announced
         moves = replace(moves, previous=previous_times(event, spec))
-        spec = spanning(with_earlier_start(event.spec, spec))
+        spec = extended_to_last_slot(with_earlier_start(event.spec, spec))
         changes = event.changes if spec == event.spec and note is UNSET else changes
     return next_event_version(context, spec=spec, changes=changes, moves=moves)
 
@@ -325,7 +325,9 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
     if context.has(Fix.RESCHEDULING) and not check_spec(followed := with_following_slots(event.spec, spec)):
         spec = followed
     spec = _with_day_limits(context, spec)
-    after = _announced(context, spec, silent=isinstance(body, CancelDay))  # cancelling a day moves nothing
+    after = _with_announced_spec(
+        context, spec, silent=isinstance(body, CancelDay)
+    )  # cancelling a day moves nothing
     return accepted(context.event_fact(kind, after, reason=body.day))
 
 

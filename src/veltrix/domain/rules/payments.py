@@ -58,7 +58,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
         drop_test_mode_money(context, after)
     if refusal := payment_mode_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
         return refusal
-    payment, excluded = _received(context, body, after), excluded_tickets(after, body)
+    payment, excluded = _build_payment(context, body, after), excluded_tickets(after, body)
     forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
     after.external_ref = body.reference or after.external_ref
     after.payment = _without_question(payment_of(after), body.question or "")
@@ -85,7 +85,7 @@ def _limit_refusal(registration: Registration, body: RecordPayment) -> Decided |
     return None
 
 
-def _received(context: Context, body: RecordPayment, registration: Registration) -> ReceivedPayment:
+def _build_payment(context: Context, body: RecordPayment, registration: Registration) -> ReceivedPayment:
     """Build the payment that the command records. An online payment reuses the id of its checkout."""
     source = body.source or MoneySource.BY_HAND
     is_checkout = source is MoneySource.PROVIDER and is_id(PAYMENT, body.reference)

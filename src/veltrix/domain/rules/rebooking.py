@@ -96,10 +96,10 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers
     for ticket in after.seats:
         if ticket.number not in numbers or not ticket.has_place or after.status not in SEATED:
             continue
-        ticket_type = event.spec.category(ticket.category)
+        ticket_type = event.spec.ticket_type(ticket.category)
         books.rates.setdefault(ticket.number, (ticket.category, rates_of(ticket_type)))
         if ticket.kept_minor is not UNSET:
-            _undo_decision(books, ticket)
+            _undo_refund_decision(books, ticket)
         charged_minor = sum(books.charges[claim] for claim in _prices(books, ticket))
         books.raise_price(ticket.number, ticket.price_minor - charged_minor)
         for claim in _prices(books, ticket):
@@ -121,7 +121,7 @@ def _prices(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
     return [claim for claim in books.charges if (claim.seat, claim.pot) == (ticket.number, Pot.PRICE)]
 
 
-def _undo_decision(books: Bookkeeper, ticket: Ticket) -> None:
+def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
     """Reallocate the ticket's cancellation fee and pending refund to its price."""
     uncovered_minor, fee_minor = ticket.price_minor, ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):

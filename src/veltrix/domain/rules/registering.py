@@ -335,7 +335,7 @@ def _new_registration(
 def _build_registration(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A new registration with its tickets, add-ons, prices and payment terms."""
     spec = context.event.spec
-    registration = _new_registration(context, body, status, _tickets(context, body))
+    registration = _new_registration(context, body, status, _build_tickets(context, body))
     registration.visit = body.visit
     if body.invitation is not UNSET:
         registration.invitation = body.invitation.number
@@ -355,11 +355,11 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
     if code is not None or spec.quantity_discounts or spec.prorated:
         _apply_discounts(context, body, code, registration)
     if body.arrangement is not UNSET:
-        _arrange(context, registration.seats, body.arrangement, max(0, body.covered_minor or 0))
+        _apply_arrangement(context, registration.seats, body.arrangement, max(0, body.covered_minor or 0))
     return registration
 
 
-def _arrange(
+def _apply_arrangement(
     context: Context, tickets: Sequence[Ticket], arrangement: Arrangement, stated_minor: int
 ) -> None:
     """Reduce the prices by the amount that the organizer's special payment arrangement covers.
@@ -377,11 +377,11 @@ def _arrange(
         ticket.price_minor = 0 if is_total else ticket.price_minor - ticket.covered_minor
 
 
-def _tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
+def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
     tickets: list[Ticket] = []
     chosen_prices, has_group = iter(body.prices or ()), False
     for number, key in enumerate(body.categories, context.event_state.next_seat):
-        ticket_type = context.event.spec.category(key)
+        ticket_type = context.event.spec.ticket_type(key)
         assert ticket_type is not None, "an unknown category is refused"
         chosen_minor = next(chosen_prices, None)
         price_minor = price_with(None, ticket_type, chosen_minor) if body.visit is UNSET else 0
@@ -452,7 +452,7 @@ def _apply_discounts(
     for ticket, line in zip((ticket for tickets in attendees for ticket in tickets), lines, strict=True):
         if code is not None and line.uses_code:
             ticket.code = code.hash
-        list_minor = (spec.category(ticket.category) or line.category).price_minor
+        list_minor = (spec.ticket_type(ticket.category) or line.category).price_minor
         if is_explicit:
             keeps_price = ticket.addon is UNSET and stated.get(line.ticket) not in (None, line.price_minor)
             ticket.list_minor = list_minor if spec.prorated else UNSET

@@ -115,7 +115,7 @@ def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) 
     return spec.passing_on and registration.status not in UNDECIDED and not spec.needs_approval_for(type_keys)
 
 
-def _transferred(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
+def _transfer_fact(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
     fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=body.seat)
     fact.person, fact.previous = body.person, before
     return fact
@@ -125,7 +125,7 @@ def _change_attendee(context: Context, body: Transfer, registration: Registratio
     """Give a ticket to another attendee within its registration."""
     changed = replace(_with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
     after = next_version(context, registration, seats=tickets_with(registration, changed))
-    return accepted(_transferred(context, body, registration, after))
+    return accepted(_transfer_fact(context, body, registration, after))
 
 
 def _change_contact(context: Context, body: Transfer, registration: Registration) -> Decided:
@@ -137,7 +137,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         for ticket in registration.seats
     )
     if body.person == registration.person:
-        return accepted(_transferred(context, body, registration, after))
+        return accepted(_transfer_fact(context, body, registration, after))
     after.seats = tuple(
         ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.seats
     )
@@ -148,7 +148,7 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         books.buyers[books.order] = _leave_order(body, registration, after, books, registration.seats, order)
         books.order = order
         settle(context.event, after, books)
-    return accepted(_transferred(context, body, registration, after))
+    return accepted(_transfer_fact(context, body, registration, after))
 
 
 def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
@@ -195,7 +195,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     elif received.status is RegistrationStatus.HELD:
         received.hold_number, received.hold_deadline_ms = 1, registration.hold_deadline_ms
     return accepted(
-        _transferred(context, body, registration, remaining),
+        _transfer_fact(context, body, registration, remaining),
         context.fact(FactKind.REGISTRATION_RECEIVED, received),
         *confirm_if_paid(context, remaining),
     )

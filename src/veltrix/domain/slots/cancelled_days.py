@@ -70,7 +70,7 @@ def _is_only_for(spec: EventSpec, ticket: Ticket, days: set[str]) -> bool:
 
     Tickets with a slot depend on the slot instead.
     """
-    ticket_type = spec.category(ticket.category)
+    ticket_type = spec.ticket_type(ticket.category)
     if ticket_type is None or not ticket_type.valid_days or ticket.slot or ticket.checked_in_ms is not None:
         return False
     return days.issuperset(ticket_type.valid_days)

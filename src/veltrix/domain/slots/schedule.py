@@ -37,7 +37,7 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
 
     The ticket's own periods are its slot if it has one, otherwise its days, otherwise the whole event.
     """
-    ticket_type = spec.category(ticket.category)
+    ticket_type = spec.ticket_type(ticket.category)
     if own_entry := slot_entry(spec, ticket):
         entries = [own_entry]
     elif ticket.donation or (ticket_type is not None and ticket_type.valid_days == ()):
@@ -191,7 +191,7 @@ def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ti
     return [
         ticket
         for ticket in registration.tickets()
-        if (ticket_type := spec.category(ticket.category)) and ticket_type.valid_days == ()
+        if (ticket_type := spec.ticket_type(ticket.category)) and ticket_type.valid_days == ()
         if ticket.checked_in_ms is None and not ticket_schedule(spec, registration, ticket)
     ]
 

@@ -27,7 +27,7 @@ def outer_slots(spec: EventSpec, day: str | None) -> list[Slot]:
     return [slot for slot in slots if not slot.is_closed]
 
 
-def spanning(spec: EventSpec) -> EventSpec:
+def extended_to_last_slot(spec: EventSpec) -> EventSpec:
     """Extend the event, or each of its days, to the end of its last slot, but not into the next day."""
     if not spec.slot_rows:
         return spec

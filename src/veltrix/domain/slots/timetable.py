@@ -151,7 +151,7 @@ def clashing_slot(slot: Slot, others: Iterable[Slot]) -> Slot | None:
 
 def is_on_days_of(spec: EventSpec, type_key: str, slot: Slot) -> bool:
     """Return whether the ticket type is valid on the slot's day. A slot-only type is valid on any day."""
-    ticket_type = spec.category(type_key)
+    ticket_type = spec.ticket_type(type_key)
     if slot.row.day is None or (ticket_type is not None and ticket_type.valid_days == ()):
         return True
     return spec.day_admits(slot.row.day, (type_key,))

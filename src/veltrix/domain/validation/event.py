@@ -109,7 +109,7 @@ def check_change(
         Fault("pools", "pool_missing", {"given": pool.key}) for pool in old.pools if pool.key not in pools
     )
     for before in old.categories:
-        after = new.category(before.key)
+        after = new.ticket_type(before.key)
         if after is None:
             faults.append(Fault("categories", "category_missing", {"given": before.key}))
             continue
@@ -488,7 +488,7 @@ def _check_draw(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("draw", "draw_invited_only")
     if spec.series is not None or spec.sells_passes:
         yield Fault("draw", "draw_in_series")
-    steps = ((spec.category(later.after), later) for later in spec.categories if later.after is not None)
+    steps = ((spec.ticket_type(later.after), later) for later in spec.categories if later.after is not None)
     if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):
         yield Fault("draw", "draw_price_steps")
 
@@ -632,7 +632,7 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
             yield Fault("check_in_lists", "key_characters", {"given": check_in_list.key})
         yield from _check_text(f"{name}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
         for key in check_in_list.categories:
-            if spec.category(key) is None:
+            if spec.ticket_type(key) is None:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
         if not 0 <= check_in_list.times <= limits.CHECK_INS_PER_TICKET_MAX:
             yield Fault(
@@ -684,7 +684,7 @@ def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
     if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
         yield Fault(f"{name}.numbering", "slot_numbering")
     for key in row.categories:
-        if spec.category(key) is None:
+        if spec.ticket_type(key) is None:
             yield Fault(f"{name}.categories", "not_a_category", {"given": key})
     later_prices = {ticket_type.key for ticket_type in spec.categories if ticket_type.after in row.categories}
     is_mixed = len(row.categories) > 1 and spec.is_addon_row(row)

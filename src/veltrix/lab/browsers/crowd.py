@@ -26,7 +26,7 @@ from veltrix.lab.load.progress import REFRESH_S, ProgressListener
 LOGGED_VISITS: Final = 20
 """The number of visits, from the first, that keep a log of their requests."""
 _BACKGROUND_CONNECTIONS: Final = 64
-_SLICE: Final = 200  # people who start before responses are read again
+_START_BATCH: Final = 200  # people who start before responses are read again
 _LANGUAGES: Final = (
     "en-US,en;q=0.9",
     "en-GB,en-US;q=0.9,en;q=0.8",
@@ -77,7 +77,7 @@ class Crowd:
         before_request = lockstep.enter if lockstep is not None else None
         self._site = Site(self.network, host.authority, frozenset(origins), before_request, self.traffic)
         self._background: asyncio.Queue[tuple[Step, str]] = asyncio.Queue(max(1, self._max_concurrent))
-        self._habits = VisitorSettings(
+        self._visitor_settings = VisitorSettings(
             tag,
             Random(f"{load.seed}/{tag}/browsers"),  # noqa: S311 - made-up people and their keys
             options.typing_s,
@@ -87,7 +87,7 @@ class Crowd:
             options.pay,
             self._wait_for_all_forms if options.order_together else None,
         )
-        self._without_form = min(self._max_concurrent, len(self.visits))
+        self._visitors_without_form = min(self._max_concurrent, len(self.visits))
         self._all_have_form = asyncio.Event()
         self._done = 0
 
@@ -119,7 +119,7 @@ class Crowd:
         slots, start_ns = asyncio.Semaphore(self._max_concurrent), time.monotonic_ns()
         for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
-            if early_s > 0 or visit.number % _SLICE == 0:
+            if early_s > 0 or visit.number % _START_BATCH == 0:
                 await asyncio.sleep(max(early_s, 0.001))  # a loop's timer has 1 ms; a shorter one would spin
             self._has_waited |= slots.locked()
             await slots.acquire()
@@ -128,7 +128,7 @@ class Crowd:
 
     async def _visit(self, visit: Visit, slots: asyncio.Semaphore) -> None:
         await Visitor(
-            visit, Browser(self._site, visit.number, visit.languages, visit.log), self._habits
+            visit, Browser(self._site, visit.number, visit.languages, visit.log), self._visitor_settings
         ).run()
         self._done += 1
         self._count_down()  # a visit that failed early must not block the others
@@ -142,8 +142,8 @@ class Crowd:
 
     def _count_down(self) -> None:
         """Record that one more visitor has loaded the order form or has finished."""
-        self._without_form -= 1
-        if self._without_form <= 0:
+        self._visitors_without_form -= 1
+        if self._visitors_without_form <= 0:
             self._all_have_form.set()
 
     def _queue_background_request(self, step: Step, address: str) -> None:

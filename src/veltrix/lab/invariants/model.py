@@ -38,7 +38,7 @@ class _Model:
     parties: dict[str, _Party] = field(default_factory=dict)
     waiting: dict[str, _Party] = field(default_factory=dict)
     """The waitlisted parties by registration id, in order of arrival."""
-    lines: Counter[frozenset[tuple[str, int]]] = field(default_factory=Counter)
+    waiting_by_need: Counter[frozenset[tuple[str, int]]] = field(default_factory=Counter)
     """The number of waitlisted parties with each distinct need."""
     people: Counter[str] = field(default_factory=Counter)
     """The number of active registrations per e-mail address."""
@@ -63,7 +63,7 @@ class _Model:
         On a strict waitlist, a party has priority if it waits for one of these pools (with `where_short`, one
         that has too few seats for it). Otherwise, any waiting party that fits has priority.
         """
-        for waiting_need, waiting in self.lines.items():
+        for waiting_need, waiting in self.waiting_by_need.items():
             if not waiting:
                 continue
             if not self.rules.strict:
@@ -81,7 +81,7 @@ class _Model:
         self.people[party.email] += 1
         if party.status == _WAITLISTED:
             self.waiting[party.registration] = party
-            self.lines[frozenset(party.need.items())] += 1
+            self.waiting_by_need[frozenset(party.need.items())] += 1
         else:
             self.free.subtract(party.need)
 
@@ -91,7 +91,7 @@ class _Model:
             return
         self.people[party.email] -= 1
         if self.waiting.pop(registration, None) is not None:
-            self.lines[frozenset(party.need.items())] -= 1
+            self.waiting_by_need[frozenset(party.need.items())] -= 1
         else:
             self.free.update(party.need)
 
@@ -103,7 +103,7 @@ class _Model:
                 break
             if self.fits(party.need):
                 del self.waiting[party.registration]
-                self.lines[frozenset(party.need.items())] -= 1
+                self.waiting_by_need[frozenset(party.need.items())] -= 1
                 self.free.subtract(party.need)
                 party.status = _SEATED
         return before - len(self.waiting)

@@ -33,7 +33,7 @@ _NEARLY_PAID_SHARE: Final = 0.9
 
 
 @dataclass(slots=True)
-class _Books:
+class _ReplayState:
     """The latest state of each event and registration, rebuilt from the facts."""
 
     rules: int = 1
@@ -46,7 +46,7 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
 
     `recorded` maps the log offset of each accepted command to the expected change of the total paid amount.
     """
-    state = _Books()
+    state = _ReplayState()
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
         decision_facts = list(decision)
         change_minor = 0
@@ -98,7 +98,7 @@ def _paid_minor(registration: Registration | None) -> int:
     return 0 if registration is None or registration.payment is UNSET else registration.payment.paid_minor
 
 
-def _check_balance(state: _Books, fact: Fact, before: Registration | None) -> str:
+def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None) -> str:
     """Check that the account holds the paid amount, and that the fact's journal entries explain its change.
 
     Return a description of the violation, or "" if there is none.
@@ -133,7 +133,7 @@ def _check_balance(state: _Books, fact: Fact, before: Registration | None) -> st
     )
 
 
-def _check_expiry(state: _Books, numbered: NumberedFact, before: Registration | None) -> str:
+def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if an almost fully paid registration expired before the event began."""
     if state.rules < KEEPS_SEATS or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
         return ""
@@ -149,7 +149,7 @@ def _check_expiry(state: _Books, numbered: NumberedFact, before: Registration | 
     return f"the seat is lost, although {paid_minor} of {price_minor} is paid"
 
 
-def _check_refund_terms(state: _Books, numbered: NumberedFact, before: Registration | None) -> str:
+def _check_refund_terms(state: _ReplayState, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if the promised refund terms differ from the event's, or a fee exceeds them."""
     after = numbered.fact.registration
     if after is None or after.payment is UNSET:

@@ -25,8 +25,8 @@ class ReservedSeatLaws:
 
     def __init__(self, spec: EventSpec) -> None:
         self._orders: dict[str, Registration] = {}
-        self._seated: dict[str, Ticket] = {}
-        self._transferred: list[object] = []
+        self._ticket_by_seat: dict[str, Ticket] = {}
+        self._transferred_seats: list[object] = []
         self._read_plan(spec)
 
     def _read_plan(self, spec: EventSpec) -> None:
@@ -45,13 +45,15 @@ class ReservedSeatLaws:
             self._read_plan(fact.event_after.spec)
         elif fact.registration is not None:
             yield from self._follow_order(fact, fact.registration, command)
-        for seat, ticket in self._seated.items():
+        for seat, ticket in self._ticket_by_seat.items():
             if self._pool_by_seat.get(seat, "") != self._pool_by_type.get(ticket.category):
                 yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
 
     def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
         """Report differences from `stored`, the database's mapping of seats to ticket numbers."""
-        if differences := stored.items() ^ {(seat, ticket.number) for seat, ticket in self._seated.items()}:
+        if differences := stored.items() ^ {
+            (seat, ticket.number) for seat, ticket in self._ticket_by_seat.items()
+        }:
             yield f"the ledger's spots differ from the tickets: {sorted(differences)[:5]}"
 
     def _tickets(self, order: Registration | None) -> list[Ticket]:
@@ -65,24 +67,24 @@ class ReservedSeatLaws:
             self._tickets(after),
         )
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
-            yield from self._check_choice(after, self._transferred)
+            yield from self._check_choice(after, self._transferred_seats)
         elif before is None and isinstance(command, Register):
             yield from self._check_choice(after, list(command.spots or ()))
         elif before is not None and before.status not in SEATED:
             yield from self._check_choice(after, [ticket.spot for ticket in before.seats])
-        self._transferred = [old_seats.get(fact.seat or 0)]
+        self._transferred_seats = [old_seats.get(fact.seat or 0)]
         requested = (
             dict(zip(command.seats, command.spots, strict=True)) if isinstance(command, ChangeSeats) else {}
         )
         for seat in old_seats.values():
-            self._seated.pop(seat, None)
+            self._ticket_by_seat.pop(seat, None)
         for ticket in tickets:
             old = old_seats.get(ticket.number, "")
             if self._pool_by_seat.get(old) == self._pool_by_type.get(
                 ticket.category
             ) and ticket.spot != requested.get(ticket.number, old):
                 yield f"ticket {ticket.number} went from {old} to {ticket.spot} unasked"
-            if self._seated.setdefault(str(ticket.spot), ticket) is not ticket:
+            if self._ticket_by_seat.setdefault(str(ticket.spot), ticket) is not ticket:
                 yield f"spot {ticket.spot} has two tickets"
 
     def _check_choice(self, order: Registration, wishes: list[object]) -> Iterator[str]:
@@ -94,7 +96,7 @@ class ReservedSeatLaws:
             ]
             free = {
                 seat for seat in self._pool_by_seat if self._pool_by_seat[seat] == pool
-            } - self._seated.keys()
+            } - self._ticket_by_seat.keys()
             wished = [wish_of[ticket.number] for ticket in party if ticket.number in wish_of]
             if wished and len(free.intersection(wished)) == len(wished):
                 if any(ticket.spot != wish_of.get(ticket.number, ticket.spot) for ticket in party):

@@ -68,7 +68,7 @@ def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
             continue
         if ticket.addon.ticket not in tickets:
             yield f"add-on {ticket.number} has no ticket"
-        ticket_type = spec.category(ticket.category)
+        ticket_type = spec.ticket_type(ticket.category)
         group = (
             ticket.addon.ticket,
             "" if ticket_type is None or ticket_type.group is None else ticket_type.group,

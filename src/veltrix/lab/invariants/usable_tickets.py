@@ -39,7 +39,7 @@ def _ends_ms(spec: EventSpec, ticket: Ticket) -> list[int] | None:
     """Return the end times of the ticket's uncancelled periods, or None if it is for the whole event."""
     if slot := find_slot(spec, ticket.slot):
         return [] if slot.is_closed else [slot.ends_ms]
-    ticket_type = spec.category(ticket.category)
+    ticket_type = spec.ticket_type(ticket.category)
     if ticket_type is None or not ticket_type.valid_days:
         return None
     return [day.ends_ms(spec.time_zone) for day in spec.scheduled_days() if day.key in ticket_type.valid_days]

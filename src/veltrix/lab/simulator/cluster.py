@@ -26,7 +26,7 @@ from veltrix.adapters.memory import (
     MemoryNotificationSettings,
     MemoryVault,
 )
-from veltrix.adapters.memory.notice_rows import Entry
+from veltrix.adapters.memory.notice_rows import NoticeEntry
 from veltrix.commands.settings import Settings
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
@@ -115,7 +115,7 @@ class _ObservedNotices(MemoryNotices):
         self.on_lost: Callable[[], None] = lambda: None
 
     @property
-    def entries(self) -> Collection[Entry]:
+    def entries(self) -> Collection[NoticeEntry]:
         """Return all notices with their state."""
         return self._entries.values()
 

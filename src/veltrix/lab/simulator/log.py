@@ -61,13 +61,13 @@ class _Fetch:
 
     partition: int
     offset: int
-    most: int
+    limit: int
     reply: Reply
-    over: bool = False
+    is_done: bool = False
 
     def end(self, records: list[LogRecord], error: PortError | None = None) -> None:
         """Complete the fetch with records or an error."""
-        self.over = True
+        self.is_done = True
         self.reply(records, error)
 
 
@@ -228,7 +228,7 @@ class LogEngine(MemoryLog):
         self.shown[partition] = end
         waiting, self._fetches[partition] = self._fetches[partition], []
         for fetch in waiting:
-            records = self._visible_records(partition, fetch.offset, fetch.most)
+            records = self._visible_records(partition, fetch.offset, fetch.limit)
             if records:
                 fetch.end(records)
             else:
@@ -239,9 +239,9 @@ class LogEngine(MemoryLog):
         return self._slice(partition, offset, limit) if limit > 0 else []
 
     def _end_fetch(self, fetch: _Fetch) -> None:
-        if not fetch.over:
+        if not fetch.is_done:
             self._fetches[fetch.partition].remove(fetch)
-            fetch.end(self._visible_records(fetch.partition, fetch.offset, fetch.most))
+            fetch.end(self._visible_records(fetch.partition, fetch.offset, fetch.limit))
 
     def _end_fetches(self) -> None:
         for fetches in self._fetches:

@@ -118,9 +118,9 @@ class Workload:
         """Repeat every undecided request until it is decided, once everything is healthy."""
         self.until_s = math.inf
         undecided = iter([request for request in self.history if not request.settled])
-        await asyncio.gather(*(self._ask_for(undecided) for _ in range(RETRY_CONCURRENCY)))
+        await asyncio.gather(*(self._retry_requests(undecided) for _ in range(RETRY_CONCURRENCY)))
 
-    async def _ask_for(self, undecided: Iterator[ClientRequest]) -> None:
+    async def _retry_requests(self, undecided: Iterator[ClientRequest]) -> None:
         """Repeat requests one after the other."""
         for request in undecided:
             until_s = self.cluster.loop.time() + ANSWERED_S
@@ -158,7 +158,7 @@ class Workload:
         elif self.with_guests and roll > 1 - ERASING_SHARE:
             await self._organize(erase=True)
         elif roll < ORGANIZER_SHARE + HERD_SHARE:
-            await self._herd()
+            await self._register_burst()
         elif roll < ORGANIZER_SHARE + HERD_SHARE + IMPORT_SHARE:
             await self._import()
         elif roll < 0.15 and self.links:
@@ -182,7 +182,7 @@ class Workload:
         elif emails:
             await self.organizers.erase(self.random, event, self.random.choice(emails))
 
-    async def _herd(self) -> None:
+    async def _register_burst(self) -> None:
         """Send a burst of simultaneous registrations."""
         event = self._random_event()
         await asyncio.gather(*(self._register(event) for _ in range(self.random.choice(HERDS))))

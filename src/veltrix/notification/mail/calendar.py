@@ -61,7 +61,7 @@ class CalendarFile(NamedTuple):
 class Invite:
     """The calendar file of one event, in one language, for one method."""
 
-    __slots__ = ("_after", "_encoded", "_open", "method")
+    __slots__ = ("_after", "_encoded", "_unencoded_tail", "method")
 
     def __init__(
         self,
@@ -78,12 +78,12 @@ class Invite:
         )
         before = _begin(method) + before
         full_lines_size = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
-        self._encoded, self._open = base64_lines(before[:full_lines_size]), before[full_lines_size:]
+        self._encoded, self._unencoded_tail = base64_lines(before[:full_lines_size]), before[full_lines_size:]
 
     def files(self, entry: Entry) -> list[CalendarFile]:
         """Return the recipient's calendar file, as a list of one."""
         personal = _identity(entry.uid, entry.sequence, entry.stamp_ms) + _attendee(entry.name, entry.email)
-        content = self._encoded + base64_lines(self._open + personal + self._after + _END)
+        content = self._encoded + base64_lines(self._unencoded_tail + personal + self._after + _END)
         return [CalendarFile("invite.ics", self.method, content)]
 
 

@@ -141,35 +141,35 @@ class _Checker:
     def check(self, tree: nodes.Template) -> None:
         """Raise `TemplateFault` if the template uses unsupported syntax or is too expensive."""
         self._longest_literal = max((len(str(node.value)) for node in tree.find_all(nodes.Const)), default=0)
-        self._body(tree.body, 1, 1)
+        self._check_body(tree.body, 1, 1)
 
     def _fault(self, node: nodes.Node, code: str, **params: object) -> TemplateFault:
         return TemplateFault(self._field, code, line=node.lineno, **params)
 
-    def _body(self, body: list[nodes.Node], times: int, depth: int) -> None:
+    def _check_body(self, body: list[nodes.Node], times: int, depth: int) -> None:
         for node in body:
             self._count(times, depth)
             if isinstance(node, nodes.Output):
                 for part in node.nodes:
-                    self._output(part, times, depth)
+                    self._check_output(part, times, depth)
             elif isinstance(node, nodes.If):
-                self._value(node.test, times, depth + 1)
-                self._body([*node.body, *node.elif_, *node.else_], times, depth + 1)
+                self._check_expression(node.test, times, depth + 1)
+                self._check_body([*node.body, *node.elif_, *node.else_], times, depth + 1)
             elif isinstance(node, nodes.For):
-                self._loop(node, times, depth)
+                self._check_loop(node, times, depth)
             else:
                 raise self._unsupported(node)
 
-    def _loop(self, node: nodes.For, times: int, depth: int) -> None:
+    def _check_loop(self, node: nodes.For, times: int, depth: int) -> None:
         if not isinstance(node.target, nodes.Name) or node.recursive or node.test is not None:
             raise self._fault(node, "template_for")
         times *= max(1, self._iterations(node.iter))
         if times > limits.TEMPLATE_LOOP_MAX:
             raise self._fault(node, "template_repeats", times=times, most=limits.TEMPLATE_LOOP_MAX)
         self._loop_variables.append(node.target.name)
-        self._body(node.body, times, depth + 1)
+        self._check_body(node.body, times, depth + 1)
         self._loop_variables.pop()
-        self._body(node.else_, times, depth + 1)
+        self._check_body(node.else_, times, depth + 1)
 
     def _iterations(self, node: nodes.Node) -> int:
         """Return a loop's iteration count, which must be evident from literals."""
@@ -190,7 +190,7 @@ class _Checker:
                     pass
         raise self._fault(node, "template_length")
 
-    def _output(self, node: nodes.Node, times: int, depth: int) -> None:
+    def _check_output(self, node: nodes.Node, times: int, depth: int) -> None:
         """Check an output node and add its estimated size. Personal values may only be output unchanged."""
         if isinstance(node, nodes.TemplateData):
             self._chars += times * len(node.data)
@@ -206,21 +206,21 @@ class _Checker:
             and self._vocabulary.placed
         ):
             return
-        self._value(node, times, depth + 1)
+        self._check_expression(node, times, depth + 1)
 
-    def _value(self, node: nodes.Node, times: int, depth: int) -> None:
+    def _check_expression(self, node: nodes.Node, times: int, depth: int) -> None:
         self._count(times, depth)
         if isinstance(node, nodes.Const):
             return
         if isinstance(node, nodes.Name):
-            self._name(node)
+            self._check_name(node)
         elif isinstance(node, nodes.Filter):
             if node.node is None or node.name not in FILTERS or node.args or node.kwargs:
                 filters = ", ".join(sorted(FILTERS))
                 raise self._fault(node, "template_filter", given=node.name, expected=filters)
             self._count(times * (self._longest_literal // _VALUE_CHARS), depth)
             for operand in _filter_operands(node):
-                self._value(operand, times, depth + 1)
+                self._check_expression(operand, times, depth + 1)
         elif isinstance(node, nodes.Getattr):
             if not isinstance(node.node, nodes.Name) or node.node.name != "loop" or not self._loop_variables:
                 raise self._unsupported(node)
@@ -228,11 +228,11 @@ class _Checker:
                 raise self._fault(node, "template_loop", given=node.attr, expected=", ".join(sorted(_LOOP)))
         elif isinstance(node, _COMPOUND):
             for child in node.iter_child_nodes():
-                self._value(child, times, depth + 1)
+                self._check_expression(child, times, depth + 1)
         else:
             raise self._unsupported(node)
 
-    def _name(self, node: nodes.Name) -> None:
+    def _check_name(self, node: nodes.Name) -> None:
         name = node.name
         if name in self._vocabulary.common or name in self._loop_variables:
             return

@@ -76,7 +76,7 @@ class MailSender:
         requeue = NoMessage(NoticeStatus.PENDING, "its mail account changed", 0 if moved else None)
         loaded = await self._load(correctly_routed)
         contents = [loaded.get(notice.id, requeue) for notice in notices]
-        hashes = list(map(self._addresses, notices, contents))
+        hashes = list(map(self._address_hashes, notices, contents))
         suppressed = await self._suppressed(notices, contents, hashes)
         return [
             partial(NoMessage, NoticeStatus.SUPPRESSED, reason)
@@ -123,7 +123,7 @@ class MailSender:
         self, content: _Content, account: MailAccount | None, address: str
     ) -> PreparedMessage | NoMessage:
         if isinstance(content, NoticeData):
-            content = self._write(content, account.sender if account else "")
+            content = self._render(content, account.sender if account else "")
         elif isinstance(content, Mail) and account:
             content = with_sender(content, account.sender)
         if isinstance(content, NoMessage):
@@ -135,7 +135,7 @@ class MailSender:
         router = self.stores.router
         return router.servers.send(account, mail) if router and account else self.transport.send(mail)
 
-    def _write(self, data: NoticeData, sender: str) -> Mail | NoMessage:
+    def _render(self, data: NoticeData, sender: str) -> Mail | NoMessage:
         notice = data.notice
         if not data.person.email:  # registered at the door
             return NoMessage(NoticeStatus.SUPPRESSED, _NO_ADDRESS)
@@ -164,7 +164,7 @@ class MailSender:
             _log.exception("rendering_failed", notice=notice.id, kind=notice.kind, event=notice.event)
             return NoMessage(NoticeStatus.DEAD, f"no mail can be written: {type(error).__name__}")
 
-    def _addresses(self, notice: Notice, content: _Content) -> list[str]:
+    def _address_hashes(self, notice: Notice, content: _Content) -> list[str]:
         """Return the hash of the recipient's address, followed by the hashes of its older normalized forms.
 
         The list is empty for a mandatory direct mail: the recipient requested it, so no suppression applies.

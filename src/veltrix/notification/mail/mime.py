@@ -77,7 +77,7 @@ def _literal(text: str) -> Encoded:
     return measured(encoded(text + "x")[0][:-1]) if text else NOTHING
 
 
-def in_both(text: str, plain: str | None = None) -> tuple[Encoded, Encoded]:
+def encode_plain_and_html(text: str, plain: str | None = None) -> tuple[Encoded, Encoded]:
     """Return the text encoded for a mail's plain text part and for its HTML part.
 
     `plain` is an alternative for the plain text part. It is ignored if `text` needs no encoding.

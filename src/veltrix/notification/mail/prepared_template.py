@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.draws.protocol import short_entry
 from veltrix.domain.events.event import Change, Day, Event, EventStatus
 from veltrix.domain.languages import best_tag
-from veltrix.domain.mail.announcements import OwnMove, changes_since
+from veltrix.domain.mail.announcements import ScheduleMove, changes_since
 from veltrix.domain.mail.kinds import NoticeKind, choice_in
 from veltrix.domain.mail.spec import CANCEL, REQUEST, Layout
 from veltrix.domain.money.refunds import full_refund_for
@@ -54,8 +54,8 @@ from veltrix.notification.mail.composition import (
     personal_headers,
 )
 from veltrix.notification.mail.custom_texts import CustomText
-from veltrix.notification.mail.mime import clean, in_both
-from veltrix.notification.mail.ticket_lines import Balance, Lines, TicketLine, TicketLines, ascii_of
+from veltrix.notification.mail.mime import clean, encode_plain_and_html
+from veltrix.notification.mail.ticket_lines import Balance, Lines, TicketLine, TicketLines, encoded_ascii
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.ports.notification.mail_branding import branding_values
@@ -160,7 +160,7 @@ class Variant(NamedTuple):
     """Whether the draw (ticket lottery) was made without the public randomness beacon."""
     sender: str = ""
     """The address of the organizer's mail account, if the mail goes through it."""
-    own_moves: tuple[OwnMove, ...] = ()
+    own_moves: tuple[ScheduleMove, ...] = ()
     """The changes to the times of the recipient's own days or slots."""
     changed_version: int = 0
     """The version of the event whose change the mail announces."""
@@ -457,7 +457,7 @@ class PreparedTemplate:
         name = clean(personal.name) or personal.email
         pictures: list[str] = []
         amount = self._main_amount(personal.balance)
-        plain = {"registration": ascii_of(personal.registration)}
+        plain = {"registration": encoded_ascii(personal.registration)}
         html = dict(plain)
         payment, tickets = Lines(), Lines()
         if personal.missing_files:
@@ -470,22 +470,22 @@ class PreparedTemplate:
             self._short_lines(payment, tickets, personal, pictures)
         plain["payment"], html["payment"] = payment.encoded()
         plain["seats"], html["seats"] = tickets.encoded()
-        plain["amount"], html["amount"] = in_both(amount, amount.replace(NO_BREAK, " "))
-        plain["name"], html["name"] = in_both(name, mime.isolated(name))
-        plain["link"], html["link"] = in_both(personal.link)
-        plain["unsubscribe"], html["unsubscribe"] = in_both(personal.unsubscribe)
+        plain["amount"], html["amount"] = encode_plain_and_html(amount, amount.replace(NO_BREAK, " "))
+        plain["name"], html["name"] = encode_plain_and_html(name, mime.isolated(name))
+        plain["link"], html["link"] = encode_plain_and_html(personal.link)
+        plain["unsubscribe"], html["unsubscribe"] = encode_plain_and_html(personal.unsubscribe)
         plain["giver"] = html["giver"] = plain["earlier"] = html["earlier"] = mime.NOTHING
         plain["decline_note"] = html["decline_note"] = mime.NOTHING
         if personal.decline_note:
-            plain["decline_note"], html["decline_note"] = in_both(clean(personal.decline_note))
-        self._fill_in_entry(personal, plain, html)
+            plain["decline_note"], html["decline_note"] = encode_plain_and_html(clean(personal.decline_note))
+        self._fill_in_draw_entry(personal, plain, html)
         if personal.earlier:
-            plain["earlier"], html["earlier"] = in_both(personal.earlier)
+            plain["earlier"], html["earlier"] = encode_plain_and_html(personal.earlier)
         if personal.giver:
             giver = clean(personal.giver)
-            plain["giver"], html["giver"] = in_both(giver, mime.isolated(giver))
+            plain["giver"], html["giver"] = encode_plain_and_html(giver, mime.isolated(giver))
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
-        plain["deadline"], html["deadline"] = in_both(deadline, deadline.replace(NO_BREAK, " "))
+        plain["deadline"], html["deadline"] = encode_plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
         headers, subject = self._headers, self._text.subject
         if mime.OPEN in subject:
             headers = common_headers(mime.filled(subject, {"amount": amount}), self._text_language)
@@ -516,16 +516,18 @@ class PreparedTemplate:
         files = calendar_files(entries, self._locale, *people, sender.base_url, entry.stamp_ms)
         return [file._replace(name=f"slot-{file.name}") for file in files]
 
-    def _fill_in_entry(
+    def _fill_in_draw_entry(
         self, personal: PersonalValues, plain: dict[str, mime.Encoded], html: dict[str, mime.Encoded]
     ) -> None:
         if not personal.entry_id:
             plain.update(_NO_ENTRY)
             html.update(_NO_ENTRY)
             return
-        plain["entry_id"], html["entry_id"] = in_both(personal.entry_id)
-        plain["entry_code"], html["entry_code"] = in_both(short_entry(personal.entry_id))
-        plain["place"], html["place"] = in_both(self._fmt.count(personal.place) if personal.place else "")
+        plain["entry_id"], html["entry_id"] = encode_plain_and_html(personal.entry_id)
+        plain["entry_code"], html["entry_code"] = encode_plain_and_html(short_entry(personal.entry_id))
+        plain["place"], html["place"] = encode_plain_and_html(
+            self._fmt.count(personal.place) if personal.place else ""
+        )
 
     def _main_amount(self, balance: Balance | None) -> str:
         return "" if balance is None else self._fmt.money(balance.main_minor, balance.statement.currency)

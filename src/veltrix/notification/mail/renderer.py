@@ -38,7 +38,7 @@ from veltrix.domain.facts import (
     Fact,
     FactKind,
 )
-from veltrix.domain.mail.announcements import own_moves
+from veltrix.domain.mail.announcements import schedule_moves
 from veltrix.domain.mail.kinds import NoticeKind, choice_in, spec_of
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
@@ -138,7 +138,7 @@ class Renderer:
         event, asks_for_code = data.event, _asks_for_code(data)
         kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
         variant = _variant(data, kind, self._locale(event, person.locale), files, single=single)
-        custom = self._custom(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
+        custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.for_dates and not variant.transferred
         tickets = _shown_tickets(data) if shows_tickets else []
         admission_count = sum(ticket.admits for ticket in registration.tickets())
@@ -173,7 +173,7 @@ class Renderer:
             if template.invite or event.spec.programme
             else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
-            unsubscribe=self._unsubscribe(notice, person.email),
+            unsubscribe=self._unsubscribe_url(notice, person.email),
             giver=data.names.get(data.giver, "") if data.giver else "",
             earlier="" if data.earlier is None else self._registration_url(data.earlier),
             balance=balance,
@@ -186,7 +186,7 @@ class Renderer:
         )
         return Mail(notice.id, sender or self.envelope_sender(notice.id), recipient, template.write(personal))
 
-    def _custom(self, notice: Notice, variant: Variant, locale: str, event: Event) -> CustomText | None:
+    def _custom_text(self, notice: Notice, variant: Variant, locale: str, event: Event) -> CustomText | None:
         """The organizer's text for this mail, if there is one. Raises `MailImpossible`."""
         if variant.provisional or variant.suspicious:
             return None  # a custom text would not explain this case
@@ -210,9 +210,9 @@ class Renderer:
         if _asks_for_code(data) or data.notice.kind == NoticeKind.UNVERIFIED:
             code = self.signer.mail_code(registration.id, registration.holder, registration.person)
             return f"{self._registration_url(registration)}?code={code}"
-        return url_prefix + self._reader_link(data, ticket) if template.has_link else ""
+        return url_prefix + self._recipient_link(data, ticket) if template.has_link else ""
 
-    def _reader_link(self, data: NoticeData, ticket: Ticket | None = None) -> str:
+    def _recipient_link(self, data: NoticeData, ticket: Ticket | None = None) -> str:
         """Return the signed link token for the recipient: an attendee, the contact or a previous holder."""
         registration = data.registration
         if ticket is not None:
@@ -225,9 +225,11 @@ class Renderer:
         return f"{self.sender.base_url}/r/{self.signer.link(registration.id, registration.holder)}"
 
     def _invoice_url(self, data: NoticeData, file: Attachment) -> str:
-        return f"{self.sender.base_url}/v1/registrations/{self._reader_link(data)}/invoices/{file.number}/pdf"
+        return (
+            f"{self.sender.base_url}/v1/registrations/{self._recipient_link(data)}/invoices/{file.number}/pdf"
+        )
 
-    def _unsubscribe(self, notice: Notice, email: str) -> str:
+    def _unsubscribe_url(self, notice: Notice, email: str) -> str:
         """Return the recipient's unsubscribe URL, or an empty string if this mail has none."""
         category = choice_in(notice.kind)
         canonical = canonical_email(email) if category else None
@@ -360,7 +362,7 @@ def _variant(
         kind, registration.status, single, locale, today_ms, is_donation=registration.is_donation
     )
     if kind is NoticeKind.INVOICE:
-        variant = variant._replace(for_dates=_is_for_dates(registration, files))
+        variant = variant._replace(for_dates=_covers_other_occurrences(registration, files))
     if data.previous_holder is not None:
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
@@ -388,7 +390,9 @@ def _variant(
     if data.fact.reason == SUSPICIOUS and kind is NoticeKind.CANCELLED:
         variant = variant._replace(suspicious=True)
     if registration.visit:
-        variant = variant._replace(by_card=True, visit_back=not single and _visit_back(data, kind))
+        variant = variant._replace(
+            by_card=True, visit_back=not single and _is_pass_visit_returned(data, kind)
+        )
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
         variant = variant._replace(instead_of=person.instead_of.starts)
     if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
@@ -434,7 +438,7 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         ticket_days=spec.days if spec.days != data.event.spec.days else (),
         span=span,
-        own_moves=own_moves(data.event, schedule, moved.version) if moved else (),
+        own_moves=schedule_moves(data.event, schedule, moved.version) if moved else (),
         slot_cancelled=data.fact.reason == SLOT_CANCELLED,
         needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,
@@ -488,7 +492,7 @@ def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     return is_due and terms is not None and terms.online is not None
 
 
-def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
+def _covers_other_occurrences(registration: Registration, files: Sequence[Attachment]) -> bool:
     """Return whether the order or an attached invoice also covers other occurrences of the series."""
     if registration.account and registration.account.rebooked:
         return True
@@ -499,7 +503,7 @@ def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bo
     )
 
 
-def _visit_back(data: NoticeData, kind: NoticeKind) -> bool:
+def _is_pass_visit_returned(data: NoticeData, kind: NoticeKind) -> bool:
     """Return whether the visit is credited back to the recipient's pass, or can be after an event change."""
     if data.pass_is_gone or data.registration.is_passed_on:
         return False
@@ -508,7 +512,7 @@ def _visit_back(data: NoticeData, kind: NoticeKind) -> bool:
 
 def _has_moved(ticket: Ticket, fact: Fact) -> bool:
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
-        return fact.previous.spots().get(ticket.number, UNSET) != ticket.spot
+        return fact.previous.reserved_seats().get(ticket.number, UNSET) != ticket.spot
     return fact.seat in (ticket.number, ticket.part_of)
 
 
@@ -601,7 +605,7 @@ def _full_minor(ticket: Ticket, spec: EventSpec) -> int:
     """Return a ticket's price before its discount code, or 0 if there was no discount."""
     if ticket.code is UNSET:
         return 0
-    code, ticket_type = find_code(spec, ticket.code), spec.category(ticket.category)
+    code, ticket_type = find_code(spec, ticket.code), spec.ticket_type(ticket.category)
     if code is None or code.discount is None or ticket_type is None:
         return 0
     full_minor = ticket_type.price_minor

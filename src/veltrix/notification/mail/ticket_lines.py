@@ -34,7 +34,7 @@ from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.formatting.venues import is_joined_by_link
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
-from veltrix.notification.mail.mime import clean, encoded, in_both, measured
+from veltrix.notification.mail.mime import clean, encode_plain_and_html, encoded, measured
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.texts import texts
 
@@ -239,7 +239,9 @@ class Lines:
         self.html: list[str] = []
 
     def add(self, template: MailText, **values: str) -> None:
-        both = {name: in_both(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
+        both = {
+            name: encode_plain_and_html(value, value.replace(NO_BREAK, " ")) for name, value in values.items()
+        }
         self.text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
         self.html.append(template.html.fill({name: html for name, (_, html) in both.items()}))
 
@@ -294,18 +296,18 @@ class TicketLines:
         for ticket in tickets:
             row = self._row(ticket)
             number = f" {ticket.place}" if len(tickets) > 1 else ""
-            values = {"number": ascii_of(number), "ticket": ascii_of(ticket.ticket)}
+            values = {"number": encoded_ascii(number), "ticket": encoded_ascii(ticket.ticket)}
             if ticket.ticket and self._has_qr_codes:
                 picture = f"ticket-{ticket.number}.{notice}@{self._domain}"
                 png = ticket_qr_code(self._base_url, self._event.id, ticket.ticket).png()
-                pictures.append(_picture(f"ticket-{ticket.number}", picture, png))
+                pictures.append(_inline_image_part(f"ticket-{ticket.number}", picture, png))
                 values["picture"] = encoded(picture)
             attendee = clean(ticket.attendee)
-            values["attendee"], attendee_html = in_both(attendee, mime.isolated(attendee))
+            values["attendee"], attendee_html = encode_plain_and_html(attendee, mime.isolated(attendee))
             in_html = {"attendee": attendee_html}
             if ticket.spot:
                 seat = clean(ticket_seats_label(self._event.spec, [ticket.spot], self._language))
-                values["spot"], in_html["spot"] = in_both(seat, seat)
+                values["spot"], in_html["spot"] = encode_plain_and_html(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
                 values["addons"] = measured(plain)
@@ -421,7 +423,7 @@ class TicketLines:
             self._transfers[variant] = self._texts.transfer(self._language, values)
         picture, deadline_ms = f"payment.{notice}@{self._domain}", balance.deadline_ms
         if code:
-            pictures.append(_picture("payment", picture, qr_code(code).png()))
+            pictures.append(_inline_image_part("payment", picture, qr_code(code).png()))
         lines.add(
             self._transfers[variant],
             due=self._fmt.money(due_minor, currency),
@@ -459,7 +461,7 @@ class TicketLines:
 
         `column` formats prices with cents, for HTML tables and custom templates.
         """
-        ticket_type = self._event.spec.category(split_seat_kind(key.category)[0])
+        ticket_type = self._event.spec.ticket_type(split_seat_kind(key.category)[0])
         priced = self._priced and key.mark != "given_away"  # its price is in no total
         priced = priced and not (self._by_card and not key.addon)
         itemized, money = (
@@ -491,7 +493,7 @@ class TicketLines:
         return self._texts.seat(self._language, values)
 
 
-def ascii_of(text: str) -> mime.Encoded:
+def encoded_ascii(text: str) -> mime.Encoded:
     """Wrap a short generated ASCII text that needs no encoding."""
     return text, len(text), None
 
@@ -503,7 +505,7 @@ def _tax(ticket_type: TicketType | None, key: _Row, language: str) -> str:
     return format_percents(ticket_type.tax_rates_bp, language)
 
 
-def _picture(name: str, content_id: str, png: bytes) -> str:
+def _inline_image_part(name: str, content_id: str, png: bytes) -> str:
     """Return the MIME part for a PNG image, which the HTML references by `content_id`."""
     return (
         f"\r\n--{RELATED}\r\n"

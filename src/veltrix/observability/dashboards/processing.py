@@ -11,8 +11,8 @@ from typing import Final
 from veltrix.observability.dashboards.model import PARTITION, Board, Panel, Query, Row, Unit, good_below
 from veltrix.observability.rules.alerts import OLDEST
 
-_PART: Final = 'partition=~"$partition"'
-_OLDEST: Final = " or ".join(f"{metric}{{{_PART}}}" for metric in OLDEST.split(" or "))
+_PARTITION_FILTER: Final = 'partition=~"$partition"'
+_OLDEST: Final = " or ".join(f"{metric}{{{_PARTITION_FILTER}}}" for metric in OLDEST.split(" or "))
 
 
 def _quantiles(metric: str) -> list[Query]:
@@ -29,7 +29,12 @@ _LAG: Final = Row(
             "Undecided commands",
             "below a thousand",
             Unit.NUMBER,
-            [Query(f"max by (partition) (veltrix_undecided_commands{{{_PART}}})", "partition {{partition}}")],
+            [
+                Query(
+                    f"max by (partition) (veltrix_undecided_commands{{{_PARTITION_FILTER}}})",
+                    "partition {{partition}}",
+                )
+            ],
             "VeltrixLag",
             levels=good_below(1_000, 5_000),
             description="As the partition's owner counts them.",
@@ -49,7 +54,8 @@ _LAG: Final = Row(
             Unit.PER_SECOND,
             [
                 Query(
-                    f"sum by (partition) (rate(veltrix_next_offset{{{_PART}}}[$__rate_interval]))",
+                    "sum by (partition) "
+                    f"(rate(veltrix_next_offset{{{_PARTITION_FILTER}}}[$__rate_interval]))",
                     "partition {{partition}}",
                 )
             ],
@@ -60,7 +66,12 @@ _LAG: Final = Row(
             "Unpublished facts",
             "below a hundred",
             Unit.NUMBER,
-            [Query(f"max by (partition) (veltrix_facts_unpublished{{{_PART}}})", "partition {{partition}}")],
+            [
+                Query(
+                    f"max by (partition) (veltrix_facts_unpublished{{{_PARTITION_FILTER}}})",
+                    "partition {{partition}}",
+                )
+            ],
             "VeltrixFactsUnpublished",
             levels=good_below(100, 1_000),
         ),

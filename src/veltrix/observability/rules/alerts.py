@@ -440,7 +440,7 @@ _DAY_S: Final = 86_400
 _GIB: Final = 2**30
 
 
-def _lost(name: str, label: str, engine: str, summary: str) -> Alert:
+def _engine_lost_alert(name: str, label: str, engine: str, summary: str) -> Alert:
     """An alert for an engine that no process can reach."""
     selector = f'veltrix_engine_up{{engine="{label}"}}'
     return Alert(
@@ -458,7 +458,7 @@ def _kafka_lost() -> Alert:
 
     It also fires when only one of three brokers is left, which cannot acknowledge appends alone.
     """
-    lost = _lost(
+    lost = _engine_lost_alert(
         "VeltrixKafkaLost", "log", "Kafka", "Too few Kafka brokers answer: no commands are accepted."
     )
     return replace(
@@ -489,13 +489,13 @@ ENGINES: Final = Group(
     "15s",
     [
         _kafka_lost(),
-        _lost(
+        _engine_lost_alert(
             "VeltrixPostgresLost",
             "ledger",
             "PostgreSQL",
             "PostgreSQL does not answer: commands are accepted but not decided.",
         ),
-        _lost(
+        _engine_lost_alert(
             "VeltrixEtcdLost",
             "etcd",
             "etcd",

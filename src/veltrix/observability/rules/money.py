@@ -8,7 +8,7 @@ from veltrix.domain import limits
 from veltrix.observability.rules.model import Alert, Group, Severity
 
 # Single failures are normal, such as a refund to a closed credit card, of which the organizer is notified.
-_SEVERAL: Final = 3
+_MIN_FAILURES: Final = 3
 
 MONEY: Final = Group(
     "veltrix-money",
@@ -38,8 +38,8 @@ MONEY: Final = Group(
             severity=Severity.WARNING,
             # The gauge survives a restart, and the counter includes refunds that were retried at once.
             expr=(
-                f'max(veltrix_refunds_unresolved{{age="hour"}}) >= {_SEVERAL}\n'
-                f"or sum(increase(veltrix_refunds_failed_total[1h])) >= {_SEVERAL}"
+                f'max(veltrix_refunds_unresolved{{age="hour"}}) >= {_MIN_FAILURES}\n'
+                f"or sum(increase(veltrix_refunds_failed_total[1h])) >= {_MIN_FAILURES}"
             ),
             hold="0s",
             summary="Online refunds fail: payers do not get their money.",
@@ -56,7 +56,9 @@ MONEY: Final = Group(
         Alert(
             name="VeltrixProviderWebhooksRefused",
             severity=Severity.WARNING,
-            expr=f'sum(increase(veltrix_provider_webhooks_total{{outcome="refused"}}[30m])) >= {_SEVERAL}',
+            expr=(
+                f'sum(increase(veltrix_provider_webhooks_total{{outcome="refused"}}[30m])) >= {_MIN_FAILURES}'
+            ),
             hold="0s",
             summary="Webhooks of a payment provider are refused: paid tickets are confirmed late.",
             description='{{ printf "%.0f" $value }} webhooks about payments were refused within 30 minutes.',

@@ -14,7 +14,7 @@ from veltrix.observability.rules.model import Alert, Group, Recording, Severity
 
 PERIOD: Final = "30d"
 # Minimum number of failures in the long window, so that single failures at low traffic cause no alert.
-FAILURES_LEAST: Final = 5
+MIN_FAILURES: Final = 5
 INTERVAL_S: Final = 30
 
 
@@ -163,7 +163,7 @@ def alerts(objective: Objective) -> list[Alert]:
                 f"veltrix:objective_burn:rate{burn.long}{selector} > {burn.rate:g}\n"
                 f"and veltrix:objective_burn:rate{burn.short}{selector} > {burn.rate:g}\n"
                 f"and sum_over_time(veltrix:objective_errors:rate5m{selector}[{burn.long}]) * {INTERVAL_S}"
-                f" >= {FAILURES_LEAST}"
+                f" >= {MIN_FAILURES}"
             ),
             hold=burn.hold,
             summary=f"The error budget of “{objective.name}” is used up too fast: {objective.promise}.",

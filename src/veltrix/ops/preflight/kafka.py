@@ -64,7 +64,7 @@ def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> It
     topics = cluster.topics
     wanted = wanted_settings(settings, config.kafka.min_insync)
     for topic in (topics.commands, topics.facts, topics.replies):
-        yield from _check_topic(config, topic, wanted[topic.name], log=topic is topics.commands)
+        yield from _check_topic(config, topic, wanted[topic.name], is_command_log=topic is topics.commands)
     yield from _check_partition_counts(config, topics.commands, topics.facts, topics.replies)
 
 
@@ -184,7 +184,7 @@ def _check_access(node: Node, name: str) -> Iterator[Finding]:
 
 
 def _check_topic(
-    config: Config, topic: Topic, expected_settings: dict[str, str], *, log: bool
+    config: Config, topic: Topic, expected_settings: dict[str, str], *, is_command_log: bool
 ) -> Iterator[Finding]:
     if not topic.exists:
         yield danger(
@@ -192,10 +192,10 @@ def _check_topic(
             f"the topic {topic.name}",
             "missing",
             "all requests get 503, and no process can start without it"
-            if log
+            if is_command_log
             else "no process can start without it",
             f"for a new cluster {PREPARE}; if the topic was lost, restore it or replace it: {LOST_LOG}"
-            if log
+            if is_command_log
             else PREPARE,
         )
         return

@@ -19,13 +19,13 @@ from veltrix.adapters.sqlite.durable_files import sync_directory
 from veltrix.app.data_directory import DataDirectory, Restoring
 from veltrix.ops.audit import Step
 from veltrix.ops.backup import (
-    FINISHED,
     INCOMPLETE,
+    MANIFEST_FILE,
     MASTER_KEY,
     VAULT,
     copy_file,
     copy_uploads,
-    in_order,
+    in_copy_order,
     record_latest_backup,
 )
 from veltrix.ports.errors import Mismatch, Unavailable
@@ -55,11 +55,11 @@ class _Backup:
             raise Mismatch(
                 f"there is no backup {self.directory}; check the path, and whether its disk is mounted"
             )
-        finished = self.directory / FINISHED
+        finished = self.directory / MANIFEST_FILE
         if self.directory.name.endswith(INCOMPLETE) or not finished.is_file():
-            nested = sorted(manifest.parent.name for manifest in self.directory.glob(f"*/{FINISHED}"))
+            nested = sorted(manifest.parent.name for manifest in self.directory.glob(f"*/{MANIFEST_FILE}"))
             choice = f"choose one of those in it, such as {nested[-1]}" if nested else "choose another"
-            raise Mismatch(f"{self.directory} is not a complete backup: it has no {FINISHED}; {choice}")
+            raise Mismatch(f"{self.directory} is not a complete backup: it has no {MANIFEST_FILE}; {choice}")
         try:
             sizes = msgspec.json.decode(finished.read_bytes(), type=_BackupManifest).files
         except msgspec.DecodeError:
@@ -76,7 +76,7 @@ class _Backup:
 
     def files(self) -> list[Path]:
         """Return the files to copy, in order. A backup that was opened as a data directory may have a WAL."""
-        databases = in_order(file for file in self.directory.glob("*.db") if file.name != VAULT)
+        databases = in_copy_order(file for file in self.directory.glob("*.db") if file.name != VAULT)
         paths = [*databases, self.keys / VAULT]
         return [
             file for path in paths for file in (path, path.with_name(f"{path.name}-wal")) if file.is_file()

@@ -31,7 +31,7 @@ STEPS: Final[Sequence[RestoreStep]] = (
 The precautions start new invoice numbers, so they precede any command that may issue an invoice. Bookings
 must exist before their payments are recovered.
 """
-SOURCES: Final[Sequence[Callable[[ReadOnlyStores], Awaitable[list[OpenItem]]]]] = (
+OPEN_ITEM_SOURCES: Final[Sequence[Callable[[ReadOnlyStores], Awaitable[list[OpenItem]]]]] = (
     precautions.open_items,
     unaccounted_payments,
     paused_events,
@@ -41,7 +41,7 @@ SOURCES: Final[Sequence[Callable[[ReadOnlyStores], Awaitable[list[OpenItem]]]]] 
 async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
     """Return the open items of all sources, sorted by organizer."""
     try:
-        items = [item for source in SOURCES for item in await source(stores)]
+        items = [item for source in OPEN_ITEM_SOURCES for item in await source(stores)]
     except DecryptionError:
         message = "Payments cannot be compared, because they were stored under another master key"
         return [

@@ -253,36 +253,38 @@ class BulkActionOperations:
         problems=("unknown_event",),
     )
     async def preview(
-        self, request: HttpRequest, key: ApiKey, body: ActionBody, entry: CachedEvent
+        self, request: HttpRequest, key: ApiKey, body: ActionBody, cached_event: CachedEvent
     ) -> Created[JobOut]:
         """Start a job that selects the registrations and, unless `at_once` is set, waits for `beginJob`."""
-        people_query(self._signer, entry.event, body.people)  # validates the filter
+        people_query(self._signer, cached_event.event, body.people)  # validates the filter
         if body.action in _TAG_FIELDS and (not body.tag.strip() or "," in body.tag):
             raise invalid_body(FieldFault("/tag", "comma" if body.tag.strip() else "blank"))
         if body.action in DISCONTINUATIONS:
             moves = body.action is Action.MOVE_TICKETS
             ticket_discontinuation.validate_discontinuation(
-                entry.event.spec, body.category, body.to if moves else None
+                cached_event.event.spec, body.category, body.to if moves else None
             )
             self._check_message(body)
-            statuses = ACTIVE if await self._gateway.has_journal(entry.partition) else ACTIVE - UNDECIDED
+            statuses = (
+                ACTIVE if await self._gateway.has_journal(cached_event.partition) else ACTIVE - UNDECIDED
+            )
             body.people = {"category": body.category, "status": ",".join(sorted(statuses))}
         if body.action is Action.CHECK_IN:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
             raise invalid_body(FieldFault("/percent", "missing"))
         if body.from_day is not UNSET and not (
-            body.action is Action.RETURN_MONEY and entry.event.spec.day(body.from_day)
+            body.action is Action.RETURN_MONEY and cached_event.event.spec.day(body.from_day)
         ):
             raise invalid_body(FieldFault("/from_day", "refund_from_day"))
         if body.unused and (body.from_day or body.action is not Action.RETURN_MONEY):
             raise invalid_body(
                 FieldFault("/unused", "one_decision", {"other": "from_day" if body.from_day else body.action})
             )
-        await self._require_rules(entry, body)
+        await self._require_rules(cached_event, body)
         started = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
-            event=entry.event.id, once=request.recorded_key, language=request.language,
+            event=cached_event.event.id, once=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
@@ -425,7 +427,9 @@ class BulkActions:
             for registration in page:
                 if repeated := await self._refunds_to_repeat(params, cached_event.event, registration):
                     progress.refund_minor = (progress.refund_minor or 0) + sum(repeated.values())
-                if repeated or _preview(params, progress, cached_event.event, registration, unsent, day):
+                if repeated or _add_to_preview(
+                    params, progress, cached_event.event, registration, unsent, day
+                ):
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
                     candidates.append((goes_last, registration.id, registration.version))
             await context.give_way()
@@ -565,7 +569,7 @@ class BulkActions:
         return result
 
 
-def _preview(
+def _add_to_preview(
     params: ActionParams,
     progress: ActionProgress,
     event: Event,

@@ -49,8 +49,8 @@ from veltrix.web.requests import HttpRequest, JsonResponse
 
 _PATH: Final = "/v1/events/{event}/days/{day}"
 _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
-_POINTERS: Final = {"starts_local": "/starts_at", "ends_local": "/ends_at", "refund": "/refund"}
-_COMMAND: Final[dict[str, Any]] = {
+_JSON_POINTERS: Final = {"starts_local": "/starts_at", "ends_local": "/ends_at", "refund": "/refund"}
+_COMMAND_OPTIONS: Final[dict[str, Any]] = {
     "scope": Scope.WRITE,
     "idempotency": Idempotency.COMMAND,
     "waits": True,
@@ -111,7 +111,7 @@ class DayOperations:
         EVENTS,
         "If that changes the start of a paid event, buyers can cancel for a full refund for two weeks.",
         example={"starts_at": "2031-10-12T19:00", "ends_at": "2031-10-12T22:00"},
-        **_COMMAND,
+        **_COMMAND_OPTIONS,
     )
     async def move(self, request: HttpRequest, day: str, body: MoveDayBody) -> JsonResponse[EventOut]:
         return await self._submit(request, "move", MoveDay(day, body.starts_at, body.ends_at))
@@ -125,7 +125,7 @@ class DayOperations:
         "Tickets stay valid for their other days; unused day tickets without one are cancelled. With "
         "`refund`, a background job lowers the prices.",
         example={"refund": True},
-        **_COMMAND,
+        **_COMMAND_OPTIONS,
     )
     async def cancel(self, request: HttpRequest, day: str, body: CancelDayBody) -> JsonResponse[EventOut]:
         return await self._submit(request, "cancel", CancelDay(day, body.refund))
@@ -167,10 +167,10 @@ class DayOperations:
     def _validated(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
         result = with_changed_day(event.spec, command, self._clock.now_ms())
         if isinstance(result, Fault):
-            raise invalid_body(FieldFault(_POINTERS.get(result.field, ""), result.code, result.params))
+            raise invalid_body(FieldFault(_JSON_POINTERS.get(result.field, ""), result.code, result.params))
         for name in ("starts_local", "ends_local") if isinstance(command, MoveDay) else ():
             if is_skipped_time(getattr(command, name), event.spec.time_zone):
-                raise invalid_body(FieldFault(_POINTERS[name], "skipped_time"))
+                raise invalid_body(FieldFault(_JSON_POINTERS[name], "skipped_time"))
         return result
 
     @Operation(

@@ -107,12 +107,12 @@ class ExportJobs:
         problems=("unknown_event",),
     )
     async def start(
-        self, request: HttpRequest, key: ApiKey, body: ExportBody, entry: CachedEvent
+        self, request: HttpRequest, key: ApiKey, body: ExportBody, cached_event: CachedEvent
     ) -> Created[JobOut]:
-        people_query(self._signer, entry.event, body.people)  # validates the filter
+        people_query(self._signer, cached_event.event, body.people)  # validates the filter
         started = await self._jobs.start(
             key, self.job_kind, body,
-            event=entry.event.id, once=request.recorded_key, language=request.language,
+            event=cached_event.event.id, once=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)

@@ -81,7 +81,7 @@ def discontinuation_refund_minor(
     before = statement_of(event, registration)
     if not before.paid_minor:
         return 0
-    target = event.spec.category(target_key)
+    target = event.spec.ticket_type(target_key)
     discontinued = {ticket.number for ticket in registration.active_tickets() if ticket.category == type_key}
 
     def change(ticket: Ticket) -> Ticket:

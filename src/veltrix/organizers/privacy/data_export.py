@@ -43,7 +43,7 @@ from veltrix.organizers.privacy.export_schemas import (
 from veltrix.organizers.privacy.stores import PersonalDataStore
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notification.notices import Notice, Wanted
+from veltrix.ports.notification.notices import Notice, NoticeFilter
 from veltrix.ports.paging import all_deliveries, all_events
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts
@@ -142,7 +142,7 @@ class PersonalDataExportOperations:
         problems=BY_REF,
     )
     async def by_link(self, access: RegistrationAccess) -> JsonResponse[PersonExport]:
-        registration, cached_event = access.registration, access.entry
+        registration, cached_event = access.registration, access.cached_event
         if access.seat is not None:
             (decrypted,) = await decrypt_registrations(self._vault, [registration])
             person = decrypted.seats.get(access.seat)
@@ -173,7 +173,7 @@ class PersonalDataExportOperations:
         The buyer's address must match `email`, because an address correction updates the registrations one at
         a time.
         """
-        linked_registration, organizer = access.registration, access.entry.event.organizer
+        linked_registration, organizer = access.registration, access.cached_event.event.organizer
         held = [] if access.former_holder else await self._bookings.occurrences_of(linked_registration)
         orders = {occurrence.registration.id: order_of(occurrence.registration) for occurrence in held}
         related = await self._bookings.related_registration_ids(organizer, linked_registration)
@@ -271,7 +271,7 @@ class PersonalDataExportOperations:
         self, access: RegistrationAccess, decrypted: PersonalData
     ) -> tuple[KeptEvent, Presence]:
         """Export what is stored about the attendee of a single ticket."""
-        cached_event, registration = access.entry, access.registration
+        cached_event, registration = access.cached_event, access.registration
         holder, person = decrypted.seats.get(access.seat or 0), access.person
         if holder is not None:  # before rules version 4, only the payload identified the attendee
             person = cached_event.hashes.person(canonical_email(holder.email) or "")
@@ -329,7 +329,7 @@ class PersonalDataExportOperations:
         self, presence: Presence, registrations: Sequence[Registration], *, by_link: bool
     ) -> KeptEvent:
         """Export the registrations that the person holds, with the person's requests and notices."""
-        cached_event, person, decisions = presence.entry, presence.person, presence.decisions
+        cached_event, person, decisions = presence.cached_event, presence.person, presence.decisions
         decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
             row_out(
@@ -403,7 +403,7 @@ class PersonalDataExportOperations:
         keys = {key for decision, _ in decisions for key in split_keys(decision.key_id)}
         notices: list[KeptNotice] = []
         async for delivery in all_deliveries(
-            self._notification_ports.deliveries, Wanted(registration=registration)
+            self._notification_ports.deliveries, NoticeFilter(registration=registration)
         ):
             notice = delivery.notice
             is_recipient = notice.recipient == person or notice.key_id in keys

@@ -35,7 +35,7 @@ Decided = tuple[Decision, NumberedFact | None]
 class Presence:
     """A person's data in one event."""
 
-    entry: CachedEvent
+    cached_event: CachedEvent
     person: str
     """The event's keyed hash of the person's e-mail address."""
     decisions: list[Decided]
@@ -73,7 +73,7 @@ class Presence:
         return {holder for holder in holders if holder + 1 not in (registration.corrected or ())}
 
     def statement(self, registration: Registration) -> Statement:
-        return orders_statement(self.orders, [(self.entry.event, registration)])
+        return orders_statement(self.orders, [(self.cached_event.event, registration)])
 
     def refunds_due(self) -> list[NotReturned]:
         """Return the person's unsent refunds, including those in progress, which may need their account."""
@@ -104,7 +104,9 @@ class DataSubject:
     """The events that an export by address covers, also those without a presence."""
 
 
-async def find_presence(queries: Queries, cached_event: CachedEvent, person: str, only: str = "") -> Presence:
+async def find_presence(
+    queries: Queries, cached_event: CachedEvent, person: str, registration_id: str = ""
+) -> Presence:
     """Find a person's data in an event, or only in one registration if `registration_id` is given."""
     event = cached_event.event.id
     history = [decided async for decided in history_of(queries, event, person)]
@@ -112,14 +114,14 @@ async def find_presence(queries: Queries, cached_event: CachedEvent, person: str
         decided
         for decided in history
         if decided[0].kind != _ATTRIBUTE  # part of an erasure, without data
-        and only in ("", registration_of(*decided))
+        and registration_id in ("", registration_of(*decided))
     ]
     registrations: dict[str, Registration] = {}
-    if not only:
+    if not registration_id:
         registrations = {
             row.id: row async for row in all_registrations(queries, Filter(event, person=person))
         }
-    for subject in dict.fromkeys([only, *(decision.subject for decision, _ in decisions)]):
+    for subject in dict.fromkeys([registration_id, *(decision.subject for decision, _ in decisions)]):
         is_new = subject not in registrations and is_id(REGISTRATION, subject)
         if is_new and (registration := await queries.registration(subject)) is not None:
             registrations[subject] = registration

@@ -42,7 +42,7 @@ class ErasureScope:
 
     @property
     def other_events(self) -> list[str]:
-        return list(dict.fromkeys(presence.entry.event.id for presence in self.subject.presences))[1:]
+        return list(dict.fromkeys(presence.cached_event.event.id for presence in self.subject.presences))[1:]
 
 
 class ErasureScopes:
@@ -79,14 +79,16 @@ class ErasureScopes:
         visible, readable, inaccessible = [requested], list[CachedEvent](), 0
         for presence in others:
             is_readable = bool(presence.guest_in or await self._vault.keys(presence.all_keys))
-            if not api_key.sees(presence.entry.event.id):
+            if not api_key.sees(presence.cached_event.event.id):
                 inaccessible += is_readable
                 continue
             visible.append(presence)
             if is_readable:
-                readable.append(presence.entry)
+                readable.append(presence.cached_event)
         earlier = {address for presence in visible for address in await self._earlier_emails(presence)}
-        subject = DataSubject(requested.entry.event.organizer, email, visible, earlier_emails=sorted(earlier))
+        subject = DataSubject(
+            requested.cached_event.event.organizer, email, visible, earlier_emails=sorted(earlier)
+        )
         return ErasureScope(subject, readable, inaccessible)
 
     async def _presences(self, cached_event: CachedEvent, email: str) -> list[Presence]:
@@ -121,7 +123,7 @@ class ErasureScopes:
         ]
 
     async def _earlier_emails(self, presence: Presence) -> list[str]:
-        event = presence.entry.event.id
+        event = presence.cached_event.event.id
         payloads = [contact.box async for contact in earlier_contacts(self._queries, event, presence.person)]
         people = await decrypt_payloads(self._vault, event, payloads)
         return [person.email for person in people if person is not None and person.email]

@@ -187,27 +187,27 @@ class ErasureOperations:
         problems=("unknown_event", "unknown_registration", "person_erased"),
     )
     async def erase(
-        self, request: HttpRequest, key: ApiKey, body: EraseBody, entry: CachedEvent
+        self, request: HttpRequest, key: ApiKey, body: EraseBody, cached_event: CachedEvent
     ) -> JsonResponse[Erased]:
         if body.email is UNSET:
-            return await self._erase_without_address(request, key, entry, body.registration or "")
+            return await self._erase_without_address(request, key, cached_event, body.registration or "")
         email = email_spellings("/email", body.email)[0]
         identity = self._submitter.request(request, _ERASE)
-        envelope = self._envelope(identity, entry, entry.hashes.person(email))
+        envelope = self._envelope(identity, cached_event, cached_event.hashes.person(email))
         is_new = await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None
-        scope = await self._scopes.find(key, entry, email)
+        scope = await self._scopes.find(key, cached_event, email)
         async with AsyncExitStack() as rotations:
             if is_new:
                 await self.erase_in_stores(scope.subject)
                 trace, gateway = request.trace, self._submitter.gateway
-                hashes = await self._attribute_keys([*scope.readable, entry], email, trace, rotations)
-                envelope.body = await self._command(entry, hashes[entry.event.id])
+                hashes = await self._attribute_keys([*scope.readable, cached_event], email, trace, rotations)
+                envelope.body = await self._command(cached_event, hashes[cached_event.event.id])
                 # The named event comes last: after a failure, the person can still be found there.
                 for other in scope.readable:
                     related = self._envelope(identity, other, other.hashes.person(email))
                     related.body = await self._command(other, hashes[other.event.id])
                     await gateway.append_and_wait(related, other.partition, gateway.wait_default_s, trace)
-            response = await self._submitter.submit(request, identity, envelope, entry.partition)
+            response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         return await self._finish(scope, response)
 
     async def _erase_without_address(
@@ -232,7 +232,9 @@ class ErasureOperations:
             await self.erase_in_stores(scope.subject)
             for other in scope.subject.presences[1:]:
                 command = ErasePerson(other.person)
-                if not await self._commands.submit_named(other.entry, command, envelope.id, other.person):
+                if not await self._commands.submit_named(
+                    other.cached_event, command, envelope.id, other.person
+                ):
                     raise Problem("unavailable").retry_after(1)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         return await self._finish(scope, response)
@@ -265,11 +267,11 @@ class ErasureOperations:
         returns="The refunds",
         problems=("unknown_event",),
     )
-    async def list_refunds_due(self, key: ApiKey, query: Query, entry: CachedEvent) -> RefundsDue:
+    async def list_refunds_due(self, key: ApiKey, query: Query, cached_event: CachedEvent) -> RefundsDue:
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
-        scope = await self._scopes.find(key, entry, email)
+        scope = await self._scopes.find(key, cached_event, email)
         refunds = [refund for presence in scope.subject.presences for refund in presence.refunds_due()]
         return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible or UNSET)
 

@@ -31,7 +31,7 @@ from veltrix.records.store import Record
 class _OldKeys:
     """The encryption keys of one event that are being replaced. All mappings are by key id."""
 
-    entry: CachedEvent
+    cached_event: CachedEvent
     commands: Mapping[str, str]
     """The id of the command that first used each key."""
     secrets: Mapping[str, bytes] = field(repr=False)
@@ -73,7 +73,7 @@ class KeyRotation:
         payment that is moved to another event.
         """
         for kind in self.kinds:
-            async for record in kind.store.scan(old.entry.event.organizer):
+            async for record in kind.store.scan(old.cached_event.event.organizer):
                 await self._move(kind, record, old)
 
     async def _move(self, kind: PersonalRecords[Any], record: Record[Any] | None, old: _OldKeys) -> None:
@@ -96,7 +96,7 @@ class KeyRotation:
             if decided is None:
                 return None
             current = await self._current_key(decided[0])
-            old.successors[key_id] = current or await self._new_key(old.entry, decided[0])
+            old.successors[key_id] = current or await self._new_key(old.cached_event, decided[0])
         return old.successors[key_id]
 
     async def _new_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:

@@ -56,7 +56,7 @@ class NoteData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         for presence in () if subject.by_link else subject.presences:
             keys = presence.keys
-            export.of_event(presence.entry.event.id).notes += [
+            export.of_event(presence.cached_event.event.id).notes += [
                 KeptNote(registration.id, format_timestamp(change.at_ms), change.note.text, change.note.tags)
                 for registration in presence.registrations
                 for change in await self._notes.changes(subject.organizer, registration.id)
@@ -87,7 +87,7 @@ class TemporaryFileData(PersonalDataStore):
 
     async def erase(self, subject: DataSubject) -> None:
         for presence in subject.presences:
-            await self._files.delete_for_event(subject.organizer, presence.entry.event.id)
+            await self._files.delete_for_event(subject.organizer, presence.cached_event.event.id)
 
 
 class MessageData(PersonalDataStore):
@@ -108,7 +108,7 @@ class MessageData(PersonalDataStore):
         for presence in subject.presences:
             for email in _emails(subject):
                 await delete_messages_mentioning(
-                    documents, entropy, self._signer, self._notification, presence.entry.event, email
+                    documents, entropy, self._signer, self._notification, presence.cached_event.event, email
                 )
 
 

@@ -234,9 +234,9 @@ class RefundFileOperations:
         returns="The account",
         problems=(*BY_REF, "organizers_only", "not_found"),
     )
-    async def read_account(self, query: Query, subject: RegistrationAccess) -> RefundAccountOut:
+    async def read_account(self, query: Query, access: RegistrationAccess) -> RefundAccountOut:
         order = query.get("order", "")
-        view = await self._accounts.view(subject.registration, order)
+        view = await self._accounts.view(access.registration, order)
         account = None if view.account is None else _account_out(view.account)
         parts = [_destination_out(destination) for destination in view.destinations]
         paid_from = parts[0].paid_from if parts else []
@@ -256,13 +256,13 @@ class RefundFileOperations:
         example={"account_holder": "Ada Example", "iban": "DE89 3704 0044 0532 0130 00"},
         problems=(*BY_REF, "person_erased", "refund_in_file", "organizers_only", "not_found"),
     )
-    async def save_account(self, query: Query, body: BankAccountIn, subject: RegistrationAccess) -> None:
+    async def save_account(self, query: Query, body: BankAccountIn, access: RegistrationAccess) -> None:
         order = query.get("order", "")
-        if order and subject.link is not None:
+        if order and access.link is not None:
             raise Problem("organizers_only")
         account = parse_bank_account(body.account_holder, body.iban)
         await self._accounts.enter(
-            subject.registration, account, order or subject.order, by_organizer=subject.link is None
+            access.registration, account, order or access.order, by_organizer=access.link is None
         )
 
     @Operation(

@@ -124,7 +124,7 @@ class SeenPaymentStore:
 
     async def load_for_days(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
         """Load, by key, the stored payments that could duplicate a payment on one of these days."""
-        subjects, undated = set(map(_subject, days)), _subject("")
+        subjects, undated = set(map(_day_index_key, days)), _day_index_key("")
         records: dict[str, Record[SeenPayment]] = {}
         for about in [""] if undated in subjects else sorted({*subjects, undated}):
             records |= {record.id: record async for record in self._records.scan(organizer, about=about)}
@@ -147,7 +147,7 @@ class SeenPaymentStore:
                     key,
                     payments[key],
                     now_ms,
-                    about=_subject(payments[key].day),
+                    about=_day_index_key(payments[key].day),
                     expires_ms=expires_ms,
                 )
                 for key in new_keys[start : start + _ADDED_AT_ONCE]
@@ -162,7 +162,7 @@ class SeenPaymentStore:
             raise Problem("unavailable").retry_after(1)
 
 
-def _subject(day: str) -> str:
+def _day_index_key(day: str) -> str:
     return "bank-day." + "-".join(map(str, unordered_day(day)))
 
 

@@ -249,7 +249,7 @@ class UnmatchedPaymentStore:
     async def list_open(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
         """The open questions of an event, or all; the newest first."""
         records = await self._open.load_all(organizer, event=event)
-        return [record for record in records if await self._exists(record.value)]
+        return [record for record in records if await self._is_visible(record.value)]
 
     async def count_of_month(self, organizer: str, month: str) -> int:
         """How many payments of a month wait for a decision."""
@@ -260,9 +260,9 @@ class UnmatchedPaymentStore:
 
     async def get(self, organizer: str, question: str) -> Record[UnmatchedPayment] | None:
         record = await self._open.get(organizer, question)
-        return record if record is not None and await self._exists(record.value) else None
+        return record if record is not None and await self._is_visible(record.value) else None
 
-    async def _exists(self, question: UnmatchedPayment) -> bool:
+    async def _is_visible(self, question: UnmatchedPayment) -> bool:
         if not question.reversal:
             return True
         decided = await self._queries.decision(question.reversal)

@@ -198,7 +198,7 @@ class OnlinePayments:
         identity = opened.id if opened and is_lost else payment_id(registration)
         record = await self._new(organizer, identity, registration, value)
         if not value.dates:
-            command = OpenPayment(registration.id, record.id, record.value.practice)
+            command = OpenPayment(registration.id, record.id, record.value.in_test_mode)
             await submit(command)  # if refused, `_open` forgets the record
         return await self._expedite(record)
 
@@ -254,7 +254,7 @@ class OnlinePayments:
     async def is_outdated(self, record: Record[PaymentRecord]) -> bool:
         """Whether the checkout still has a `url` although it must no longer be paid."""
         value = record.value
-        return bool(value.url) and not await self._all_wanted(record, await self.purchases.of(value))
+        return bool(value.url) and not await self._is_payable(record, await self.purchases.of(value))
 
     async def payable(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
         """Return the open checkout if the registration's holder may still pay it."""
@@ -283,7 +283,7 @@ class OnlinePayments:
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
         account = await self.accounts.of(organizer)
         bought = await self.purchases.of(record.value)
-        if record.value.practice and (account is None or account.provider != TEST_MODE_PROVIDER):
+        if record.value.in_test_mode and (account is None or account.provider != TEST_MODE_PROVIDER):
             return await self.test_cleanup.delete(record)
         if account is None or not bought:
             return await self._store(record, record.value, now_ms + _DAY_MS)
@@ -359,7 +359,7 @@ class OnlinePayments:
         for _ in range(_TAKEOVER_ROUNDS):
             await self._ports.queries.barrier()
             record, _ = await self.refunds.advance(
-                record, await self.holdings_of(record), account, may_order=False
+                record, await self.holdings_of(record), account, may_send=False
             )
             if not record.value.refunds_unread:
                 break
@@ -534,7 +534,7 @@ class OnlinePayments:
             if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
                 await self.records.remove(record.document.organizer, record.id)
             return record
-        if not await self._all_wanted(record, bought):  # the order changed while it was queued
+        if not await self._is_payable(record, bought):  # the order changed while it was queued
             return await self._close(record)
         value = deepcopy(record.value)
         if value.closes_ms < now_ms + _MIN_OPEN_MS:  # the provider rejects so short a deadline
@@ -603,7 +603,7 @@ class OnlinePayments:
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         if (latest := await self._latest(record)).value.stage is not Stage.OPEN:
             return latest
-        must_close = not value.is_abandoned and not await self._all_wanted(record, bought)
+        must_close = not value.is_abandoned and not await self._is_payable(record, bought)
         if must_close:
             status = await provider.close(account.credentials, value.provider_id)
         else:
@@ -673,7 +673,7 @@ class OnlinePayments:
         await self.statements.add_payment(record, status)
         read_version = record.document.version
         while True:
-            value = await self._with_money(record, status, recorded)
+            value = await self._as_paid(record, status, recorded)
             if record.document.version != read_version:  # a webhook may have news that `status` lacks
                 value.looked_ms = 0
             due_ms = value.paid_ms
@@ -691,7 +691,7 @@ class OnlinePayments:
                 return latest or record
             record = latest  # the provider's webhook came at the same moment
 
-    async def _with_money(
+    async def _as_paid(
         self,
         record: Record[PaymentRecord],
         status: ProviderPayment,
@@ -750,16 +750,16 @@ class OnlinePayments:
         account = await self.accounts.of(record.document.organizer)
         return account is not None and not account.test
 
-    async def _all_wanted(self, record: Record[PaymentRecord], bought: Sequence[Registration]) -> bool:
+    async def _is_payable(self, record: Record[PaymentRecord], bought: Sequence[Registration]) -> bool:
         """Whether the checkout may still be completed."""
         if await self._is_obsolete_test(record):
             return False
-        if not all([await self._is_wanted(record, registration) for registration in bought]):
+        if not all([await self._is_payable_for(record, registration) for registration in bought]):
             return False
         transferred = record.value.transferred
         return not transferred or transferred == await self.purchases.transferred_due(bought[0])
 
-    async def _is_wanted(self, record: Record[PaymentRecord], registration: Registration) -> bool:
+    async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
         if not record.value.is_of_holder(registration):
             return False

@@ -214,17 +214,17 @@ class OnlinePaymentOperations:
         ),
     )
     async def pay(
-        self, request: HttpRequest, body: PayBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: PayBody, access: RegistrationAccess
     ) -> JsonResponse[PaymentShown]:
         """Begin a payment, or return the open one."""
         if body.return_url:
-            await self._validate_return_url(subject, body.return_url)
+            await self._validate_return_url(access, body.return_url)
         record = await self._payments.begin(
-            subject.entry.event.organizer,
-            subject.registration,
-            subject.entry.event.spec.title.default,
+            access.cached_event.event.organizer,
+            access.registration,
+            access.cached_event.event.spec.title.default,
             lambda command: self._registrations.submit_action(
-                request, "online-payments", subject, command, body
+                request, "online-payments", access, command, body
             ),
         )
         if body.return_url:
@@ -233,9 +233,9 @@ class OnlinePaymentOperations:
         return self._checkout_response(record)
 
     async def _replay_checkout(
-        self, request: HttpRequest, subject: RegistrationAccess
+        self, request: HttpRequest, access: RegistrationAccess
     ) -> JsonResponse[PaymentShown]:
-        record = await self._payments.records.get(subject.entry.event.organizer, request.result)
+        record = await self._payments.records.get(access.cached_event.event.organizer, request.result)
         if record is None:  # the checkout was given up before the provider had opened it
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         return self._checkout_response(record)
@@ -246,15 +246,15 @@ class OnlinePaymentOperations:
             response.headers.append((b"retry-after", b"%d" % retry_after_s(self._payments.wait_s(record))))
         return response
 
-    async def _validate_return_url(self, subject: RegistrationAccess, url: str) -> None:
+    async def _validate_return_url(self, access: RegistrationAccess, url: str) -> None:
         """Prevent open redirects: anybody can get a link, so link holders may use only the organizer's
         sites.
         """
         origin = origin_of(url)
         if not origin:
             raise invalid_body(FieldFault("/return_url", "no_web_address"))
-        if subject.link is not None:
-            website = await self._websites.find(subject.entry.event.organizer)
+        if access.link is not None:
+            website = await self._websites.find(access.cached_event.event.organizer)
             if origin not in website.sites:
                 raise invalid_body(FieldFault("/return_url", "foreign_website"))
 
@@ -290,8 +290,8 @@ class OnlinePaymentOperations:
         returns="The payments",
         problems=("unknown_registration",),
     )
-    async def of_registration(self, subject: RegistrationAccess) -> PaymentList:
-        event, registration = subject.entry.event, subject.registration
+    async def of_registration(self, access: RegistrationAccess) -> PaymentList:
+        event, registration = access.cached_event.event, access.registration
         payment_ids = [
             line.payment.id
             for line in statement_of(event, registration).payments
@@ -313,9 +313,9 @@ class OnlinePaymentOperations:
                 return json_response(payment, headers=[REPLAYED] if is_repeated else [])
         raise Problem("unavailable").retry_after(1)
 
-    async def find(self, subject: RegistrationAccess, payment_id: str) -> PaymentShown | None:
+    async def find(self, access: RegistrationAccess, payment_id: str) -> PaymentShown | None:
         """An online payment that was begun for the registration, or whose money it has had."""
-        event, registration = subject.entry.event, subject.registration
+        event, registration = access.cached_event.event, access.registration
         record = await self._payments.records.get(event.organizer, payment_id)
         is_related = record is not None and (
             registration.id in {record.value.registration, *record.value.versions}
@@ -331,9 +331,9 @@ class OnlinePaymentOperations:
         The record is None after a concurrent change. Raises `Problem`.
         """
         subject = await self._registrations.resolve(request)
-        organizer, registration = subject.entry.event.organizer, subject.registration
+        organizer, registration = subject.cached_event.event.organizer, subject.registration
         record = await self._payments.records.get(organizer, body.payment)
-        holding = holding_of(subject.entry.event, registration, body.payment)
+        holding = holding_of(subject.cached_event.event, registration, body.payment)
         if record is None or not (
             holding.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):

@@ -66,7 +66,7 @@ class PayerRefundMails:
         (holder,) = await decrypt_payloads(self._vault, registration.event, [registration.box])
         if holder is not None and holder.email == payer.email:
             return
-        if await self._deliverability.mail_trouble(organizer, payer.email) in (
+        if await self._deliverability.delivery_problem(organizer, payer.email) in (
             DeliveryProblem.RETURNED,
             DeliveryProblem.OFF,
         ):
@@ -78,7 +78,7 @@ class PayerRefundMails:
         fmt = Formatter(language, record.document.created_ms, read_later=True)
         refunded = fmt.money(refund.amount_minor, record.value.currency)
         mail = PayerRefundMail(
-            language, spec.title.best(language), refunded, bool(record.value.practice), outcome
+            language, spec.title.best(language), refunded, bool(record.value.in_test_mode), outcome
         )
         # This key is stored: changing it would send these mails again.
         dedup_key = f"{refund.id} payer_refund" + (f"_{outcome}" if outcome else "")

@@ -180,7 +180,7 @@ class Purchases:
                 record.id,
                 MoneySource.PROVIDER,
                 question=record.id,
-                practice=record.value.practice,
+                practice=record.value.in_test_mode,
                 moved=is_announced or UNSET,
                 payer=record.value.orders.get(registration.id, UNSET),
             )
@@ -231,7 +231,7 @@ class Purchases:
         """Hold a registration for the payment. Returns its new state, or None if that is not decided."""
         booking = registration.booking if is_incomplete(registration) else UNSET
         longer = True if name.startswith(_EXTEND_COMMAND) else UNSET
-        body = OpenPayment(registration.id, record.id, record.value.practice, booking, longer)
+        body = OpenPayment(registration.id, record.id, record.value.in_test_mode, booking, longer)
         decided = await self.submit(record, body, _command_name(name, record, registration.id))
         if decided is None:
             return None

@@ -223,7 +223,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def mode(self) -> PaymentMode:
-        if self.is_test or self.practice:
+        if self.is_test or self.in_test_mode:
             return PaymentMode.TEST
         return (
             PaymentMode.LIVE
@@ -242,7 +242,7 @@ class PaymentRecord(msgspec.Struct):
             self.account, self.needs_reversal = self.provider + TEST_SUFFIX * is_test, is_test
 
     @property
-    def practice(self) -> bool | UnsetType:
+    def in_test_mode(self) -> bool | UnsetType:
         """True in the built-in test mode, and otherwise UNSET, as commands expect it."""
         return True if self.provider == TEST_MODE_PROVIDER else UNSET
 

@@ -24,7 +24,7 @@ def begin_command(
         MoneySource.PROVIDER,
         record.id,
         (record.id,),
-        practice=record.value.practice is True,
+        practice=record.value.in_test_mode is True,
     )
 
 
@@ -39,5 +39,5 @@ def end_command(
         refund.amount_minor,
         MoneySource.PROVIDER,
         record.id,
-        practice=record.value.practice is True,
+        practice=record.value.in_test_mode is True,
     )

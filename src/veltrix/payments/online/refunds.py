@@ -106,7 +106,7 @@ class OnlineRefundProcessor:
         holdings: Mapping[str, Holding],
         account: StoredProviderAccount,
         *,
-        may_order: bool = True,
+        may_send: bool = True,
     ) -> tuple[Record[PaymentRecord], bool]:
         """Advance the payment's refunds. If `may_send` is false, only read from the provider.
 
@@ -118,7 +118,7 @@ class OnlineRefundProcessor:
             return await self._store(draft, _SOON_MS) or record, False
         resume_from_accounts(draft, holdings)
         # What is owed can only be read from holdings that include the result of every refund.
-        is_complete = may_order and not _requested(draft.value) and not draft.value.refunds_unread
+        is_complete = may_send and not _requested(draft.value) and not draft.value.refunds_unread
         if is_complete and (owed := await self._owed_after_failures(draft, holdings)) is not None:
             if self._may_more_follow(draft.value, holdings, owed):
                 return await self._store(draft, limits.REFUND_GATHER_MS) or record, False
@@ -129,9 +129,9 @@ class OnlineRefundProcessor:
                 is_complete = len(_requested(draft.value)) == added
         else:
             is_complete = False
-        if (due_in_ms := await self._sync(draft, holdings, account, may_cancel=may_order)) is not None:
+        if (due_in_ms := await self._sync(draft, holdings, account, may_cancel=may_send)) is not None:
             return await self._store(draft, due_in_ms) or record, False
-        for parts in _requested_orders(draft.value).values() if may_order else ():
+        for parts in _requested_orders(draft.value).values() if may_send else ():
             await self._send(draft, parts, holdings, account)
             is_complete = is_complete and all(refund.state in ACCEPTED for refund in parts)
         if not is_complete:

@@ -81,5 +81,5 @@ class TestModeCleanup:
 
     async def _scan_test_payments(self, organizer: str) -> AsyncIterator[Record[PaymentRecord]]:
         async for record in self._records.scan(organizer):
-            if record.value.practice:
+            if record.value.in_test_mode:
                 yield record

@@ -14,7 +14,7 @@ from veltrix.domain.circuit_breakers import Target
 from veltrix.domain.identifiers import notice_id
 from veltrix.domain.mail.budget import Usage
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeFilter, NoticeStatus
 
 REPLAYED: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.UNKNOWN}
@@ -95,7 +95,7 @@ class AdminAction:
     kind: AdminActionKind
     organizer: str
     created_ms: int
-    wanted: Wanted | None = None
+    wanted: NoticeFilter | None = None
     """The filter for the affected notices. A replay without ids or statuses uses `REPLAYED`."""
     target: str = ""
     """An endpoint id or channel name, unless `AdminActionKind` says otherwise."""

@@ -359,7 +359,7 @@ class Notices(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class NoticeFilter:
     """A filter for notices. All given conditions must hold. Times refer to the notice's fact."""
 
     organizer: str | None = None
@@ -473,7 +473,7 @@ class BudgetReads(Protocol):
 class Deliveries(BudgetReads, Protocol):
     """Read-only queries on notices. Pages are ordered and bounded by `limit`."""
 
-    async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
+    async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
         """Return matching notices, newest first, with a `place` less than `before` (None: from the
         newest)."""
         ...

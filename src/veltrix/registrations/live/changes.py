@@ -27,7 +27,7 @@ from veltrix.encoding.public_facts import SEQUENCE_DIGITS, CloudEvent, is_public
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
-from veltrix.ports.notification.notices import Deliveries, Wanted
+from veltrix.ports.notification.notices import Deliveries, NoticeFilter
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationOperations
@@ -300,7 +300,9 @@ class RegistrationSource:
         """Return the encoded notices. Schedules another poll while one is unsent."""
         store = self._changes.deliveries
         async with self._changes.searching:
-            deliveries = await store.search(Wanted(registration=self._registration), None, _NOTICES_SHOWN)
+            deliveries = await store.search(
+                NoticeFilter(registration=self._registration), None, _NOTICES_SHOWN
+            )
         if not self._poll_count or any(delivery.due_ms is not None for delivery in deliveries):
             self._schedule_poll(_POLL_DELAYS_S[min(self._poll_count, len(_POLL_DELAYS_S) - 1)])
             self._poll_count += 1

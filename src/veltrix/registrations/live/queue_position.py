@@ -77,7 +77,7 @@ class PartitionWatchers:
         await wake_all(list(self._clients))
 
 
-class Lines:
+class WatchersByPartition:
     """The `PartitionWatchers` of each partition."""
 
     def __init__(self, partitions: int, coalesce_s: float) -> None:
@@ -179,7 +179,11 @@ class QueuePositionSource:
 
 class QueuePositionStreams:
     def __init__(
-        self, submitter: CommandSubmitter, decisions: DecisionOperations, hub: StreamHub, lines: Lines
+        self,
+        submitter: CommandSubmitter,
+        decisions: DecisionOperations,
+        hub: StreamHub,
+        lines: WatchersByPartition,
     ) -> None:
         self._submitter = submitter
         self._decisions = decisions

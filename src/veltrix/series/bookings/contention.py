@@ -91,7 +91,7 @@ def _free_seats(view: EventView) -> Counter[str]:
 
 def _seats_by_pool(spec: EventSpec, ticket_types: Sequence[str]) -> Counter[str]:
     return Counter(
-        pool for key in ticket_types if (ticket_type := spec.category(key)) for pool in ticket_type.pools
+        pool for key in ticket_types if (ticket_type := spec.ticket_type(key)) for pool in ticket_type.pools
     )
 
 

@@ -207,7 +207,7 @@ class BookingMails:
             )
         ):
             return
-        if await self._deliverability.mail_trouble(organizer, person.email) in (
+        if await self._deliverability.delivery_problem(organizer, person.email) in (
             DeliveryProblem.RETURNED,
             DeliveryProblem.OFF,
         ):
@@ -366,7 +366,7 @@ def _seats_and_addons(registration: Registration, spec: EventSpec, fmt: Formatte
         for ticket in registration.seats
         if ticket.addon and ticket.has_place
     )
-    seats = ticket_seats_label(spec, registration.spots().values(), fmt.language)
+    seats = ticket_seats_label(spec, registration.reserved_seats().values(), fmt.language)
     return " · ".join(filter(None, (seats, *dict.fromkeys(addons))))
 
 

@@ -305,12 +305,12 @@ class BookingOperations:
         commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
         occupancy = await self._availability.common_occupancy([cached.event for cached in cached_events])
         pools = [
-            occupancy.hall.pool_of(cached_events[0].event.spec.category(key))
+            occupancy.hall.pool_of(cached_events[0].event.spec.ticket_type(key))
             for key in commands[0].categories
         ]
         seated, held = list(filter(None, pools)), existing.value.registrations() if existing else []
         if held and (registration := await self._queries.registration(held[0].registration)):
-            seats = iter(list(registration.spots().values()))
+            seats = iter(list(registration.reserved_seats().values()))
         elif seated and occupancy.has_room_for(seated):
             firsts = first_seats(cached_events[0].event.spec, compress(commands[0].categories, pools))
             seats = iter(occupancy.choose(seated, firsts=firsts))

@@ -119,8 +119,8 @@ class PassOperations:
         returns="The pass and its visits, the newest first",
         problems=(*BY_REF, "no_card"),
     )
-    async def read(self, subject: RegistrationAccess) -> CardOut:
-        return await self.pass_out(subject)
+    async def read(self, access: RegistrationAccess) -> CardOut:
+        return await self.pass_out(access)
 
     @Operation(
         "POST",
@@ -159,36 +159,36 @@ class PassOperations:
             Refusal.FULL,
         ),
     )
-    async def use(self, request: HttpRequest, body: VisitIn, subject: RegistrationAccess) -> VisitOut:
-        identity = self._submitter.request(request, ROUTE, subject.link)
-        return await self._visit_out(await self.book_visit(subject, identity, body), subject.registration)
+    async def use(self, request: HttpRequest, body: VisitIn, access: RegistrationAccess) -> VisitOut:
+        identity = self._submitter.request(request, ROUTE, access.link)
+        return await self._visit_out(await self.book_visit(access, identity, body), access.registration)
 
-    async def occurrence_for(self, subject: RegistrationAccess, event: str) -> EventView:
+    async def occurrence_for(self, access: RegistrationAccess, event: str) -> EventView:
         """Load an event, and raise `Problem` unless it is an occurrence of the pass's series."""
-        _require_pass(subject)
+        _require_pass(access)
         view = await self._queries.event(event) if is_id(EVENT, event) else None
-        pass_series, event_series = subject.entry.event.spec.series, view and view.event.spec.series
+        pass_series, event_series = access.cached_event.event.spec.series, view and view.event.spec.series
         if (
             not (view and pass_series and event_series and pass_series.id == event_series.id)
-            or event == subject.registration.event
+            or event == access.registration.event
         ):
             raise Problem(Refusal.UNKNOWN_EVENT.value)
         return view
 
     async def book_visit(
-        self, subject: RegistrationAccess, request: RequestIdentity, choice: VisitIn
+        self, access: RegistrationAccess, request: RequestIdentity, choice: VisitIn
     ) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. Raises `Problem`."""
-        visit_pass, occurrence = subject.registration, await self.occurrence_for(subject, choice.event)
+        visit_pass, occurrence = access.registration, await self.occurrence_for(access, choice.event)
         if choice.spot and not ((hall := hall_of(occurrence.event.spec)) and choice.spot in hall.spots):
             raise invalid_body(FieldFault("/spot", "no_spot"))
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if decrypted.person is None:
             raise Problem("person_erased")
         begins_ms = self.earliest_start_ms(
-            subject, asked=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
+            access, asked=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
-        if subject.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
+        if access.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
             raise Problem("card_too_early")
         visit = await self.visits.use(request, visit_pass, choice)
         if visit.value.refusal == FENCED:  # the visit was abandoned; a retry starts a new one
@@ -197,10 +197,10 @@ class PassOperations:
             raise Problem(visit.value.refusal)
         return visit
 
-    def earliest_start_ms(self, subject: RegistrationAccess, *, asked: bool) -> int:
+    def earliest_start_ms(self, access: RegistrationAccess, *, asked: bool) -> int:
         """The earliest start of an occurrence that the pass can book; 0 for any. It is the end of the
         withdrawal period, unless the buyer `asked` to begin early."""
-        spec, visit_pass = subject.entry.event.spec, subject.registration
+        spec, visit_pass = access.cached_event.event.spec, access.registration
         ends_ms = withdrawal_ends_ms(spec, visit_pass)
         return 0 if asked or self._clock.now_ms() >= ends_ms else ends_ms
 
@@ -223,14 +223,14 @@ class PassOperations:
         problems=(*BY_REF_CHANGING, "organizers_only", "no_card", "upgrade_in_progress"),
     )
     async def correct(
-        self, request: HttpRequest, body: CardChange, subject: RegistrationAccess
+        self, request: HttpRequest, body: CardChange, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        _require_pass(subject)
+        _require_pass(access)
         until_ms = None if body.valid_until is None else parse_instant(body.valid_until)
         if body.valid_until is not None and until_ms is None:
             raise invalid_body(FieldFault("/valid_until", "no_time"))
-        command = CorrectPass(subject.registration.id, body.more, until_ms)
-        return await self._registrations.submit_action(request, "card", subject, command, body)
+        command = CorrectPass(access.registration.id, body.more, until_ms)
+        return await self._registrations.submit_action(request, "card", access, command, body)
 
     @Operation(
         "POST",
@@ -252,29 +252,31 @@ class PassOperations:
         problems=(*BY_REF_CHANGING, "no_card", Refusal.ORGANIZER_MUST_CHANGE, "upgrade_in_progress"),
     )
     async def withdraw(
-        self, request: HttpRequest, body: WithdrawBody, subject: RegistrationAccess
+        self, request: HttpRequest, body: WithdrawBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        _require_pass(subject)
+        _require_pass(access)
         return await self._registrations.submit_action(
-            request, "withdraw", subject, await self.build_withdrawal(subject), body
+            request, "withdraw", access, await self.build_withdrawal(access), body
         )
 
-    async def build_withdrawal(self, subject: RegistrationAccess) -> Withdraw:
+    async def build_withdrawal(self, access: RegistrationAccess) -> Withdraw:
         """Build the command that withdraws from the purchase of a pass. Raises `Problem`."""
-        checked_in = await self.visits.checked_in_early(subject.entry.event.organizer, subject.registration)
-        return Withdraw(subject.registration.id, checked_in or UNSET)
+        checked_in = await self.visits.checked_in_early(
+            access.cached_event.event.organizer, access.registration
+        )
+        return Withdraw(access.registration.id, checked_in or UNSET)
 
-    async def pass_out(self, subject: RegistrationAccess) -> CardOut:
+    async def pass_out(self, access: RegistrationAccess) -> CardOut:
         """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""
-        _require_pass(subject)
-        visit_pass, entry, now_ms = subject.registration, subject.entry, self._clock.now_ms()
+        _require_pass(access)
+        visit_pass, entry, now_ms = access.registration, access.cached_event, self._clock.now_ms()
         spec = entry.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         begins_early = (
             decrypted.person is not None and decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
-        begins_ms = self.earliest_start_ms(subject, asked=begins_early)
-        list_visits = self.visits.used_visits if subject.link is None else self.visits.holder_visits
+        begins_ms = self.earliest_start_ms(access, asked=begins_early)
+        list_visits = self.visits.used_visits if access.link is None else self.visits.holder_visits
         visits = await list_visits(entry.event.organizer, visit_pass)
         return CardOut(
             visits_of(spec, visit_pass),
@@ -296,7 +298,7 @@ class PassOperations:
         return VisitOut(record.id, visit.date, visit.stage, link, url)
 
 
-def _require_pass(subject: RegistrationAccess) -> None:
-    entry: CachedEvent = subject.entry
-    if not pass_terms_of(entry.event.spec, subject.registration):
+def _require_pass(access: RegistrationAccess) -> None:
+    entry: CachedEvent = access.cached_event
+    if not pass_terms_of(entry.event.spec, access.registration):
         raise Problem("no_card")

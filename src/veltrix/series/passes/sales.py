@@ -226,7 +226,7 @@ class PassSaleOperations:
         ticket_type = _pass_ticket_type(
             series, settings, params, f"visits-{params.visits}-{context.id[-6:]}", languages
         )
-        if sale.spec.category(ticket_type["key"]) is None:
+        if sale.spec.ticket_type(ticket_type["key"]) is None:
             path = f"/v1/events/{sale.id}"
             body = await self._sync.build_patch(sale, settings, settings, ticket_type)
             await self._requests.send(context, "PATCH", path, body, key="add", series=OfSeries(params.series))

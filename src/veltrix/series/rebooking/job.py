@@ -189,7 +189,8 @@ class RebookingJob:
             or not all(ticket.has_place for ticket in new_tickets)
             or len(old_tickets) != len(new_tickets)
             or any(
-                target.spec.category(new_ticket.category) not in all_steps(target.spec, old_ticket.category)
+                target.spec.ticket_type(new_ticket.category)
+                not in all_steps(target.spec, old_ticket.category)
                 for old_ticket, new_ticket in zip(old_tickets, new_tickets, strict=True)
             )
         ):

@@ -190,7 +190,7 @@ class Rebookings:
         for ticket, key in zip(
             tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
         ):
-            ticket_type, old_ticket_type = spec.category(key), event.spec.category(key)
+            ticket_type, old_ticket_type = spec.ticket_type(key), event.spec.ticket_type(key)
             assert ticket_type is not None, "the occurrence can take the seat"
             if key != ticket.category and not has_any_step:
                 return False
@@ -365,7 +365,7 @@ def _can_take(view: EventView, registration: Registration, now_ms: int, slot_key
     for ticket, key in zip(
         tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
     ):
-        ticket_type = spec.category(key)
+        ticket_type = spec.ticket_type(key)
         if ticket_type is None or ticket_type.currency != ticket.currency:
             return False
         if ticket.slot:

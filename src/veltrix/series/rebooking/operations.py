@@ -77,9 +77,9 @@ class RebookingOperations:
         returns="The dates, the earliest first",
         problems=BY_REF,
     )
-    async def list_alternatives(self, request: HttpRequest, subject: RegistrationAccess) -> OtherDatesOut:
-        registration, event = subject.registration, subject.entry.event
-        by_staff = subject.link is None
+    async def list_alternatives(self, request: HttpRequest, access: RegistrationAccess) -> OtherDatesOut:
+        registration, event = access.registration, access.cached_event.event
+        by_staff = access.link is None
         items = [
             OtherDateOut(view.event.id, view.event.spec.starts_local, occupancy_of(view).free)
             for view in await self._rebookings.alternatives(registration, event, by_staff=by_staff) or ()
@@ -87,7 +87,7 @@ class RebookingOperations:
         ]
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
         instead = (
-            await self._out(subject, replacement)
+            await self._out(access, replacement)
             if replacement is not None and _caller_sees(request, replacement.event)
             else None
         )
@@ -116,24 +116,22 @@ class RebookingOperations:
             "network_unpaid",
         ),
     )
-    async def rebook(
-        self, request: HttpRequest, body: OtherDateIn, subject: RegistrationAccess
-    ) -> NewDateOut:
-        registration, event = subject.registration, subject.entry.event
+    async def rebook(self, request: HttpRequest, body: OtherDateIn, access: RegistrationAccess) -> NewDateOut:
+        registration, event = access.registration, access.cached_event.event
         if not _caller_sees(request, body.event):
             raise Problem("date_taken")
         replacement = await self._rebookings.rebook(
             registration,
             event,
             body.event,
-            by_link=subject.link is not None,
+            by_link=access.link is not None,
             request=request,
             slot=body.slot or "",
         )
-        return await self._out(subject, replacement)
+        return await self._out(access, replacement)
 
-    async def _out(self, subject: RegistrationAccess, replacement: Registration) -> NewDateOut:
-        if not await self._rebookings.has_same_holder(subject.registration, replacement):
+    async def _out(self, access: RegistrationAccess, replacement: Registration) -> NewDateOut:
+        if not await self._rebookings.has_same_holder(access.registration, replacement):
             return NewDateOut(replacement.id, replacement.event, None, None)
         link = self._links.signer.link(replacement.id, replacement.holder)
         return NewDateOut(replacement.id, replacement.event, link, self._links.page(link))

@@ -213,7 +213,7 @@ class Replacements:
         )  # fmt: skip
         await self._submitter.mail_limit.mark_rebooking(envelope, old)
         assert isinstance(envelope.body, Register)
-        if target.event.spec.hall and (seats := old.spots()):
+        if target.event.spec.hall and (seats := old.reserved_seats()):
             envelope.body.spots = tuple(seats.get(ticket.number) for ticket in old.tickets())
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
         if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
@@ -275,7 +275,7 @@ def _request_body(
         if not ticket.active or ticket.addon is not UNSET:
             continue
         guest, addons = decrypted.seats.get(ticket.number), active_addons(registration, ticket.number)
-        attendee, ticket_type = guest or attendees.get(index), target.category(ticket.category)
+        attendee, ticket_type = guest or attendees.get(index), target.ticket_type(ticket.category)
         tickets.append(
             SeatIn(
                 ticket.category,

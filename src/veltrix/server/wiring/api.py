@@ -148,7 +148,7 @@ def _event_settings(base: Foundation, features: Features) -> list[object]:
         features.invitations.removal,
         features.door_access,
     )
-    return [events, EventPartOperations(events, base.stores.turns)]
+    return [events, EventPartOperations(events, base.stores.locks)]
 
 
 def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
@@ -219,7 +219,7 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
             base.notification.deliveries,
         ),
         registrations.offers,
-        AccessCodeOperations(base.ports.queries, base.ports.clock, base.event_cache, base.typed_codes),
+        AccessCodeOperations(base.ports.queries, base.ports.clock, base.event_cache, base.access_codes),
     ]
 
 
@@ -249,7 +249,7 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
 
 
 def _bank_statements(base: Foundation, features: Features) -> list[object]:
-    ports, events, bookings, locks = base.ports, base.event_cache, base.booked_occurrences, base.stores.turns
+    ports, events, bookings, locks = base.ports, base.event_cache, base.booked_occurrences, base.stores.locks
     queries, clock, refund_accounts = ports.queries, ports.clock, base.stores.refund_accounts
     history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
     unmatched = base.stores.unmatched_payments
@@ -320,7 +320,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
                 base.settings,
                 base.links,
                 base.submitter,
-                base.stores.turns,
+                base.stores.locks,
                 base.state,
                 features.registrations.register,
             ),
@@ -563,7 +563,7 @@ def _invoices(features: Features) -> list[object]:
     invoices = features.invoices
     return [
         invoices.details,
-        invoices.series,
+        invoices.prefixes,
         features.invoice_handlers.operations,
         features.invoice_handlers.exports,
     ]

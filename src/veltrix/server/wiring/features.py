@@ -124,7 +124,7 @@ class MailParts:
             base.ports.clock,
             base.links,
             base.event_cache,
-            base.mail_reach,
+            base.deliverability,
             mailer,
             base.stores.withheld_mails,
         )
@@ -145,8 +145,8 @@ class MailParts:
             base.notification.mail_servers,
             self.bounces,
         )
-        self.series = SeriesUpdateMails(base.ports.clock, base.mail_reach, mailer)
-        self.payers = PayerRefundMails(base.ports.queries, base.ports.vault, base.mail_reach, mailer)
+        self.series = SeriesUpdateMails(base.ports.clock, base.deliverability, mailer)
+        self.payers = PayerRefundMails(base.ports.queries, base.ports.vault, base.deliverability, mailer)
 
 
 class RegistrationParts:
@@ -161,7 +161,7 @@ class RegistrationParts:
             base.event_cache,
             base.submitter,
             base.demand,
-            base.typed_codes,
+            base.access_codes,
             base.stores.series,
             base.stores.payment_accounts,
             self.invitation_links,
@@ -223,7 +223,7 @@ class BankRefundParts:
             base.ports,
             base.event_cache,
             base.submitter.gateway,
-            stores.turns,
+            stores.locks,
             stores.refund_files,
             stores.refund_accounts,
             self.refunds,
@@ -349,7 +349,7 @@ class BookingParts:
             base.links,
             base.event_cache,
             base.submitter,
-            base.typed_codes,
+            base.access_codes,
             base.stores.series,
             registrations.register,
             self.coordinator,
@@ -438,7 +438,7 @@ class BulkParts:
             jobs.requests,
             base.isolation,
             Importer(
-                base.ports, base.settings, base.links, base.submitter, base.stores.turns, base.state, register
+                base.ports, base.settings, base.links, base.submitter, base.stores.locks, base.state, register
             ),
         )
         self.messages = _message_sender(base, runner)

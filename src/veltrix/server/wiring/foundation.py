@@ -83,7 +83,7 @@ from veltrix.records.restores import RestoreStore
 from veltrix.records.statement_times import StatementTimeStore
 from veltrix.records.withheld_mails import WithheldMailStore
 from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
-from veltrix.registrations.live.queue_position import Lines
+from veltrix.registrations.live.queue_position import WatchersByPartition
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.rows import RegistrationRows
 from veltrix.series.passes.visits import VisitStore
@@ -154,7 +154,7 @@ class Stores:
         self.legal_texts = LegalTextStore(ports.documents, signer, ports.entropy, ports.clock)
         self.mail_accounts = MailAccountStore(ports.documents, signer, ports.entropy, ports.clock)
         self.withheld_mails = WithheldMailStore(ports.documents, signer, ports.entropy)
-        self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
+        self.locks = Locks(ports.documents, signer, ports.entropy, ports.clock)
         self.stalls = Stalls(ports.documents, signer, ports.entropy, ports.clock)
         self.retries = Retries(self.stalls, ports.clock, ports.entropy)
 
@@ -227,14 +227,14 @@ class Foundation:
         people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)
         self.people = BounceAwarePeopleSearch(people, self.notification, ports.queries)
 
-        self.lines = Lines(ports.log.identity.partitions, settings.stream_coalesce_s)
+        self.lines = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
         self.hub = StreamHub(
             ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, self.meters
         )
         self.demand = DemandEstimator()
         self.code_guesses = _code_guesses(ports.clock, settings)
-        self.typed_codes = AccessCodeLookup(self.code_guesses)
-        self.mail_states, self.mail_reach = self._build_mail_checks()
+        self.access_codes = AccessCodeLookup(self.code_guesses)
+        self.mail_states, self.deliverability = self._build_mail_checks()
         self._random_bytes = RandomBytes(ports.entropy)
         self.mailer, self.combined_mails = self._build_mailers()
         self.submitter = self._build_submitter(settings)
@@ -273,7 +273,7 @@ class Foundation:
             self.links,
             self.event_cache,
             self.stores.brandings,
-            self.mail_reach,
+            self.deliverability,
             mailer,
         )
 

@@ -60,7 +60,7 @@ class InvitationParts:
                 cache,
                 base.submitter.gateway,
                 base.stores.series,
-                base.stores.turns,
+                base.stores.locks,
                 jobs,
                 store,
                 answers,

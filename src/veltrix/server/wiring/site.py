@@ -111,7 +111,7 @@ def site_handlers(
         refunds,
         base.booked_occurrences,
     )
-    bounced_attendees = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
+    bounced_attendees = BouncedAttendeesSection(base.ports.vault, base.deliverability)
     invitations = features.registrations.invitation_links
     companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
     passes = _pass_part(base, features, pages)
@@ -136,7 +136,7 @@ def site_handlers(
     }
     renderer = RegistrationRenderer(
         base.settings,
-        base.mail_reach,
+        base.deliverability,
         pages,
         _view_loader(base, refunds),
         _transferred_tickets(base),
@@ -180,7 +180,7 @@ def _event_pages(
     """The pages before registering."""
     registrations, ports = features.registrations, base.ports
     lists, views = public_events.lists, public_events.views
-    codes = CodeChecks(ports.clock, base.event_cache, base.typed_codes)
+    codes = CodeChecks(ports.clock, base.event_cache, base.access_codes)
     events = EventPages(
         ports, base.settings, base.links, base.event_cache, base.submitter.gateway, codes,
         registrations.register, pages, lists, views, _reservations(base, features),
@@ -213,7 +213,7 @@ def _event_pages(
             base.event_cache,
             base.submitter,
             base.demand,
-            base.mail_reach,
+            base.deliverability,
             registrations.register,
             registrations.queue_positions,
             base.hub,

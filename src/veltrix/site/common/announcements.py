@@ -10,7 +10,7 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.events.event import Change, Event
 from veltrix.domain.languages import best_tag
-from veltrix.domain.mail.announcements import OwnMove, own_moves
+from veltrix.domain.mail.announcements import ScheduleMove, schedule_moves
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.slots.schedule import party_schedule
@@ -56,11 +56,11 @@ def public_announcements(event: Event, fmt: Formatter) -> list[Announcement]:
 
 
 def _announce_changes(
-    changes: Sequence[Change], event: Event, fmt: Formatter, own: Sequence[OwnMove] = ()
+    changes: Sequence[Change], event: Event, fmt: Formatter, schedule_moves: Sequence[ScheduleMove] = ()
 ) -> list[Announcement]:
     if not changes or has_passed(event, fmt.now_ms):
         return []
-    text = change_text(changes, event.spec, fmt.language, fmt, own)
+    text = change_text(changes, event.spec, fmt.language, fmt, schedule_moves)
     map_url = event_venue(event.spec, fmt.language).map if text.has_new_place else ""
     return [Announcement(text.headline, text.note, text.instead, map_url)] if text.headline else []
 
@@ -73,13 +73,13 @@ class HolderAnnouncements:
 
     async def load(self, access: RegistrationAccess, name: str, fmt: Formatter) -> list[Announcement]:
         """The changes since the reader registered, and the messages pinned for the reader."""
-        event, registration = access.entry.event, access.registration
+        event, registration = access.cached_event.event, access.registration
         changes = [change for change in event.changes if change.at_ms >= registration.decided_ms]
         announcements = []
         if changes and registration.status in ACTIVE:
             schedule = party_schedule(event.spec, registration, [access.seat] if access.seat else ())
             announcements = _announce_changes(
-                changes, event, fmt, own_moves(event, schedule, changes[0].version)
+                changes, event, fmt, schedule_moves(event, schedule, changes[0].version)
             )
         try:
             messages = await self._pins.find(event, registration, access.seat)

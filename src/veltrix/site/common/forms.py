@@ -142,7 +142,7 @@ def assign_addons(
 
 
 def _earlier_step_among(keys: Iterable[str], type_key: str, spec: EventSpec) -> str:
-    later = spec.category(type_key)
+    later = spec.ticket_type(type_key)
     return next((key for key in dict.fromkeys(keys) if later in price_steps(spec, key)), "")
 
 
@@ -227,7 +227,7 @@ def register_body_from_form(
             addons = [*addons, *(slot.row.categories[0] for slot in addon_slots(values, index, spec))]
         price = values.get(price_field(index, type_key), "").strip()
         if price:
-            ticket["price_minor"] = _parse_chosen_price(price, index, spec.category(type_key), language)
+            ticket["price_minor"] = _parse_chosen_price(price, index, spec.ticket_type(type_key), language)
         name, email = (values.get(f"s{index}.{field}", "").strip() for field in ("attendee", "email"))
         if name or email:
             ticket["attendee"] = {"name": name, "email": email} if email else {"name": name}

@@ -213,12 +213,12 @@ class Pages:
         """The fields of a submitted form, and the registration behind the link in the path. Loads the
         organizer's branding. Raises `Problem`."""
         if is_multipart(request):
-            event = (await self._registrations.resolve_for_page(request)).entry.event
+            event = (await self._registrations.resolve_for_page(request)).cached_event.event
             values = await self.fields_with_files(request, event)
         else:
             values = await self.fields(request)
         access = await self._registrations.resolve_for_page(request)
-        await self.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        await self.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
         return values, access
 
     def request(self, access: RegistrationAccess, name: str, values: dict[str, str]) -> RequestIdentity:
@@ -242,11 +242,13 @@ class Pages:
         """Submit a command, wait for its decision, and redirect to the registration's page, which shows a
         confirmation. Raises `Problem` if the command is refused."""
         request_content = fingerprint_content((identity.route, access.registration.id, content))
-        envelope = self._submitter.envelope(identity, access.entry, command, request_content)
+        envelope = self._submitter.envelope(identity, access.cached_event, command, request_content)
         access.add_preconditions(envelope)
-        await self._submitter.mail_limit.check_change(envelope, access.entry.event, access.registration)
+        await self._submitter.mail_limit.check_change(
+            envelope, access.cached_event.event, access.registration
+        )
         await self._submitter.announcer.announce(envelope.organizer, access.registration, command)
-        outcome = await self._submitter.submit_form(request, envelope, access.entry.partition)
+        outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
         done = identity.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
             done += f"&seat={command.seat}"
@@ -294,7 +296,11 @@ class Pages:
         With `placeholders` for the personal values, the rendering is cached and shared (see
         `shared_renderings`).
         """
-        language, fmt, offered = self.text_language(request), self.formatter(request), _offered(request)
+        language, fmt, offered = (
+            self.text_language(request),
+            self.formatter(request),
+            _page_languages(request),
+        )
         shared = {
             "languages": offered,
             "other_languages": [(tag, language_names()[tag]) for tag in offered if tag != language],
@@ -336,7 +342,7 @@ class Pages:
     def text_language(self, request: HttpRequest) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""
         preferred = (url_language(request.scope), *_accepted_languages(request), request.event_language)
-        return _best_language(preferred, _offered(request))
+        return _best_language(preferred, _page_languages(request))
 
     def preferred_languages(self, request: HttpRequest) -> tuple[str, ...]:
         """Return the preferred languages for the organizer's event texts, best first.
@@ -363,7 +369,7 @@ class Pages:
         """The locale of mails to a visitor who registers on this page."""
         if event.spec.languages:
             return self.text_language(request)
-        return locale_for(self.preferred_languages(request), event.spec.title, _offered(request))
+        return locale_for(self.preferred_languages(request), event.spec.title, _page_languages(request))
 
     def new_idempotency_key(self) -> str:
         """A new Idempotency-Key for a form."""
@@ -375,7 +381,7 @@ def awaits_online_payment(order: Registration) -> bool:
     return is_online and order.status is RegistrationStatus.HELD
 
 
-def _offered(request: HttpRequest) -> tuple[str, ...]:
+def _page_languages(request: HttpRequest) -> tuple[str, ...]:
     """Return the languages in which the page is offered; all languages if it belongs to no organizer."""
     of_organizer = LANGUAGES if request.branding is NO_BRANDING else request.branding.languages
     return offered_languages(of_organizer, request.languages)

@@ -37,7 +37,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.passes import is_late, visit_returns_until_ms
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import has_begun_slot, in_order_of_time
-from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.encoding.encryption import Person, PersonalData
 from veltrix.encoding.requested_files import missing_answers, requested_files
@@ -369,7 +369,7 @@ class RegistrationViewBuilder:
     def _has_late_slots(self) -> bool:
         """Whether slots are still to come although the event is over, as earlier rules allowed."""
         spec, is_cancelled = self._event.spec, self._event.status is EventStatus.CANCELLED
-        return not is_cancelled and spec.ends_ms() <= self._now_ms < spanning(spec).ends_ms()
+        return not is_cancelled and spec.ends_ms() <= self._now_ms < extended_to_last_slot(spec).ends_ms()
 
     def _hold_ends_ms(self) -> int:
         return min(self._registration.pay_by_ms or 0, self._event.spec.ends_ms())
@@ -409,7 +409,7 @@ class RegistrationViewBuilder:
         due."""
         spec = self._event.spec
         tickets = self._registration.tickets()
-        ticket_types = [spec.category(ticket.category) for ticket in tickets]
+        ticket_types = [spec.ticket_type(ticket.category) for ticket in tickets]
         if (
             len(
                 {

@@ -114,12 +114,12 @@ class SharedRenderings:
 def identity_of(inputs: object) -> bytes | None:
     """Serialize the inputs as a cache key, or return None if they cannot be serialized."""
     try:
-        return msgspec.msgpack.encode(inputs, enc_hook=_identify)
+        return msgspec.msgpack.encode(inputs, enc_hook=_encode_markup)
     except (TypeError, OverflowError):
         return None
 
 
-def _identify(value: object) -> object:
+def _encode_markup(value: object) -> object:
     if isinstance(value, Markup):
         return msgspec.msgpack.Ext(0, value.encode())
     raise TypeError(f"{type(value)} cannot be compared")

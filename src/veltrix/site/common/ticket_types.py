@@ -242,7 +242,7 @@ class TicketTypeViewBuilder:
             self._applied_code is None or not self._applied_code.code.unlocks((ticket_type.key,))
         ):
             return TicketTypeAvailability.LOCKED
-        predecessor = None if ticket_type.after is None else self._spec.category(ticket_type.after)
+        predecessor = None if ticket_type.after is None else self._spec.ticket_type(ticket_type.after)
         if predecessor is not None and any(
             self._is_still_sold(earlier, ticket_type)
             for earlier in (predecessor, *self._earlier_steps(ticket_type))
@@ -343,7 +343,7 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
         return False
     if spec.needs_approval_for(tickets) or awaits_draw(view.event):
         return False
-    ticket_types = filter(None, map(spec.category, tickets))
+    ticket_types = filter(None, map(spec.ticket_type, tickets))
     taken = Counter(pool for ticket_type in ticket_types for pool in ticket_type.pools)
     is_short = any(pool.free < taken[pool.key] for pool in view.pools)
     return is_short or (has_strict_waitlist(spec) and view.waiting > 0 and bool(taken))

@@ -48,7 +48,7 @@ class TransferredTickets:
         """
         if access.seat is not None:
             return []
-        return await self.of_order(OrderPart(access.entry.event, access.registration, access.order))
+        return await self.of_order(OrderPart(access.cached_event.event, access.registration, access.order))
 
     async def of_order(self, origin: OrderPart) -> list[OrderPart]:
         """Find the transferred tickets of an order whose buyer holds or held the registration `origin`."""
@@ -124,7 +124,7 @@ def transferred_view(
     """Build the payment section for transferred tickets, with the reference from the previous holder's
     invoice.
     """
-    spec, orders = access.entry.event.spec, {part.order for part in parts}
+    spec, orders = access.cached_event.event.spec, {part.order for part in parts}
     statement = orders_statement(orders, [(part.event, part.registration) for part in parts])
     cancelled = orders_statement(
         orders,

@@ -139,7 +139,7 @@ def has_too_low_price(
     prices = chosen_prices(values, tickets, spec, language)
     return any(
         price is not None and ticket_type is not None and not sells_at(ticket_type, price)
-        for ticket_type, price in zip(map(spec.category, tickets), prices, strict=True)
+        for ticket_type, price in zip(map(spec.ticket_type, tickets), prices, strict=True)
     )
 
 
@@ -304,7 +304,7 @@ class Checkout:
         if self.page.closed or ticket_type.offer not in ON_SALE:
             most = 0
         elif self._spec.waitlist is None:
-            last_step = self._spec.category(next(reversed(ticket_type.steps), ticket_type.key))
+            last_step = self._spec.ticket_type(next(reversed(ticket_type.steps), ticket_type.key))
             most = min(most, seats_in_scarcest_pool(self._free, (last_step or ticket_type).pools))
         later_price = later.price if later is not None and later.price != ticket_type.price else ""
         size = ticket_type.admits or 1
@@ -443,7 +443,7 @@ class Checkout:
         """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
         prices, errors = chosen_prices(self.values, self.steps, self._spec, self._fmt.language), {}
         for index, (form, price) in enumerate(zip(self.seats, prices, strict=True)):
-            ticket_type = self._spec.category(form.category)
+            ticket_type = self._spec.ticket_type(form.category)
             if not (
                 ticket_type
                 and form.choice

@@ -85,7 +85,7 @@ class PublicSeriesOperations:
         base_url = self._settings.current.base_url
         url = f"{base_url}/e/{view.event.organizer}/{series_id}"
         title = event_out(view.event, base_url, full=False).title
-        return _public(
+        return _public_response(
             PublicSeries(series_id, title, series.zone, series.only_together, url, f"{url}/calendar.ics")
         )
 
@@ -120,7 +120,7 @@ class PublicSeriesOperations:
                 break
             page.items.append(self._occurrence_out(view))
             after = position
-        return _public(page)
+        return _public_response(page)
 
     async def _find(self, request: HttpRequest) -> tuple[Series, EventView]:
         """Return the series and its next public occurrence, or its last occurrence if none is upcoming.
@@ -155,7 +155,7 @@ class PublicSeriesOperations:
         )
 
 
-def _public(body: T) -> JsonResponse[T]:
+def _public_response(body: T) -> JsonResponse[T]:
     response = json_response(body, headers=[(b"cache-control", b"no-cache")])
     response.private = False
     return response

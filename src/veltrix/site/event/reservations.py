@@ -131,7 +131,7 @@ class Reservations:
         """Return the path at which this browser can reorder the same tickets by bank transfer, or "" if
         that is not possible.
         """
-        order, event = access.registration, access.entry.event
+        order, event = access.registration, access.cached_event.event
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
         is_own = access.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
@@ -235,7 +235,7 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
     if order is None or not is_reservation(order) or view.waiting:
         return view
     ticket_types = (
-        view.event.spec.category(ticket.category) for ticket in order.active_tickets() if ticket.has_place
+        view.event.spec.ticket_type(ticket.category) for ticket in order.active_tickets() if ticket.has_place
     )
     reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools

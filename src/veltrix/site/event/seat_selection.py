@@ -32,7 +32,8 @@ def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
     )
     if hall is None or not any(
         map(
-            hall.pool_of, map(spec.category, ticket_type_keys) if "s0.category" in values else spec.categories
+            hall.pool_of,
+            map(spec.ticket_type, ticket_type_keys) if "s0.category" in values else spec.categories,
         )
     ):
         return None
@@ -80,7 +81,7 @@ def checkout_map(
 
 
 def _reserved_seats(order: Registration | None) -> list[str]:
-    return list(order.spots().values()) if order and is_reservation(order) else []
+    return list(order.reserved_seats().values()) if order and is_reservation(order) else []
 
 
 def _seated_tickets(
@@ -88,6 +89,6 @@ def _seated_tickets(
 ) -> Iterator[tuple[str, TicketType, str]]:
     """Yield the form field name, ticket type and pool (price area) of each ticket that gets a seat."""
     for index in range(requested_ticket_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
-        ticket_type = spec.category(values.get(f"s{index}.category", ""))
+        ticket_type = spec.ticket_type(values.get(f"s{index}.category", ""))
         if ticket_type and (pool := hall.pool_of(ticket_type)):
             yield f"s{index}.spot", ticket_type, pool

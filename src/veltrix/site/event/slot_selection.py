@@ -63,7 +63,7 @@ class SlotSelection:
             self.entry_fault = self.entry_fault if self.waits else self._text["too_few"]
 
     def _add_addons(self, index: int, type_key: str, *, needs_one: bool) -> None:
-        spec, text, ticket_type = self._spec, self._text, self._spec.category(type_key)
+        spec, text, ticket_type = self._spec, self._text, self._spec.ticket_type(type_key)
         slots = [
             slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, type_key, slot)
         ]

@@ -79,12 +79,14 @@ class AddedQuestions:
         answers_identity = pages.request(access, f"{name}/change", values)
         try:
             change = _validated_answers(access, form, values, pages.language(request))
-            command_id = self._submitter.command_id(answers_identity, access.entry)
-            await self._files.attach(access.entry.event, command_id, ChangeBody(seats=[change]))
+            command_id = self._submitter.command_id(answers_identity, access.cached_event)
+            await self._files.attach(access.cached_event.event, command_id, ChangeBody(seats=[change]))
         except Problem as problem:
             return self._dialog(request, access, name, values, command.category, form, problem)
         response = await pages.submit_and_redirect(request, access, identity, command, content)
-        _, decided = await self._queries.decision(self._submitter.command_id(identity, access.entry)) or (
+        _, decided = await self._queries.decision(
+            self._submitter.command_id(identity, access.cached_event)
+        ) or (
             None,
             None,
         )
@@ -107,7 +109,7 @@ class AddedQuestions:
         """Return the ticket that the command changes (None if it adds a ticket), and a form with the
         unanswered questions of the new ticket type.
         """
-        order, form = access.registration, access.entry.event.spec.form
+        order, form = access.registration, access.cached_event.event.spec.form
         if isinstance(command, AddTicket):
             return None, replace(form, questions=tuple(ticket_questions(form, [command.category])))
         item = active_ticket(order, command.seat)
@@ -141,14 +143,14 @@ class AddedQuestions:
         form: Form,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        pages, event, fmt = self._pages, access.entry.event, self._pages.formatter(request)
+        pages, event, fmt = self._pages, access.cached_event.event, self._pages.formatter(request)
         event = pages.translated(request, replace(event, spec=replace(event.spec, form=form)))
         response = pages.page(
             request,
             "order_questions.html",
             event=event_view(event, fmt.language, fmt.now_ms),
             link=access.link,
-            category=event.spec.category(type_key),
+            category=event.spec.ticket_type(type_key),
             action=name,
             sent={field: value for field, value in values.items() if not field.startswith(_PREFIX)},
             values=values,
@@ -171,7 +173,7 @@ def _validated_answers(
     if faults := [
         *check_texts("/seats/0/answers", answers),
         *check_answers(form, {}, [answers]),
-        *check_limits(form, access.entry.event.spec.starts_local, {}, [answers]),
+        *check_limits(form, access.cached_event.event.spec.starts_local, {}, [answers]),
     ]:
         raise invalid_body(*faults)
     return body.seats[0]

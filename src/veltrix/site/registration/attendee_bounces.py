@@ -48,7 +48,7 @@ class BouncedAttendeesSection:
         Only tickets with their own encrypted personal data (`box`) are checked. The list is empty for a link
         to a single ticket (`access.seat`).
         """
-        registration, event = access.registration, access.entry.event
+        registration, event = access.registration, access.cached_event.event
         guest_numbers = {
             ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None
         }
@@ -61,7 +61,8 @@ class BouncedAttendeesSection:
             for number, person in personal_data.seats.items()
             if number in guest_numbers
             and person is not None
-            and await self._mail_reach.mail_trouble(event.organizer, person.email) is DeliveryProblem.RETURNED
+            and await self._mail_reach.delivery_problem(event.organizer, person.email)
+            is DeliveryProblem.RETURNED
         ]
 
 

@@ -33,7 +33,7 @@ class CompanionSection:
         Prices follow the rules version that is active for the event, so they match what will be charged. The
         list is empty for a link to a single ticket (`access.seat`).
         """
-        registration, event = access.registration, access.entry.event
+        registration, event = access.registration, access.cached_event.event
         if access.seat is not None or registration.status not in ACTIVE:
             return []
         allowance = await self._invitations.allowance(event, registration)
@@ -42,7 +42,7 @@ class CompanionSection:
         view, fmt = await self._queries.event(event.id), self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
-        as_checkout = await self._gateway.has_rules(access.entry.partition, Fix.ONE_ADMISSION.since)
+        as_checkout = await self._gateway.has_rules(access.cached_event.partition, Fix.ONE_ADMISSION.since)
         return [
             type_view._replace(
                 price=fmt.price(
@@ -54,5 +54,5 @@ class CompanionSection:
             if 0 < type_view.admits <= 1 + allowance.companions - party_size(registration)
             if not page.closed
             and type_view.offer in ON_SALE
-            and (ticket_type := event.spec.category(type_view.key))
+            and (ticket_type := event.spec.ticket_type(type_view.key))
         ]

@@ -61,14 +61,14 @@ class DoorPayPages:
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
         access = await self._resolve_access(request)
-        record = await self._payments.payable(access.entry.event.organizer, access.registration)
+        record = await self._payments.payable(access.cached_event.event.organizer, access.registration)
         return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """Check the payment's status when the payer returns from the provider."""
         access = await self._resolve_access(request)
-        record = await self._payments.opened(access.entry.event.organizer, access.registration)
+        record = await self._payments.opened(access.cached_event.event.organizer, access.registration)
         if record is not None:
             await self._payments.check_on_return(record)
         return self._pages.redirect(request, _page_path(request))
@@ -85,15 +85,17 @@ class DoorPayPages:
         access = await self._registrations.resolve_link(
             self._signer.link(registration.id, registration.holder)
         )
-        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        await self._pages.load_branding(
+            request, access.cached_event.event.organizer, access.cached_event.event.id
+        )
         return access
 
     async def _render(
         self, request: HttpRequest, access: RegistrationAccess, problem: Problem | None = None
     ) -> HttpResponse:
-        event, registration = self._pages.translated(request, access.entry.event), access.registration
+        event, registration = self._pages.translated(request, access.cached_event.event), access.registration
         language = self._pages.language(request)
-        due_minor = statement_of(access.entry.event, access.registration).due_minor
+        due_minor = statement_of(access.cached_event.event, access.registration).due_minor
         can_pay_online, open_payment = (
             await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),

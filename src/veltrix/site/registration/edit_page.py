@@ -69,9 +69,11 @@ class EditRegistrationPages:
     @html_page("GET", "/r/{link}/change", "changePage", Audience.HOLDER)
     async def page(self, request: HttpRequest) -> HttpResponse:
         access = await self._registrations.resolve_for_page(request)
-        if not can_change(access.registration, access.entry.event):
+        if not can_change(access.registration, access.cached_event.event):
             return self._pages.redirect(request, f"/r/{access.link}")
-        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        await self._pages.load_branding(
+            request, access.cached_event.event.organizer, access.cached_event.event.id
+        )
         fields = await self._stored_fields(access)
         return self._render(request, access, fields | {SEEN: field_hashes(fields)})
 
@@ -97,7 +99,7 @@ class EditRegistrationPages:
             if _changes_nothing(body, stored_fields):  # skip the command, which would send a mail
                 return pages.redirect(request, f"/r/{access.link}", "&done=change")
             if access.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
-                body.contact.locale = pages.mail_locale(request, access.entry.event)
+                body.contact.locale = pages.mail_locale(request, access.cached_event.event)
             identity = pages.request(access, "change", values)
             command = await self._corrections.build_command(body, access, identity)
             return await pages.submit_and_redirect(
@@ -134,7 +136,7 @@ class EditRegistrationPages:
         """The stored values, as form fields. Raises `Problem` person_erased."""
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         person = personal_data.person if access.seat is None else personal_data.seats.get(access.seat)
-        form = access.entry.event.spec.form
+        form = access.cached_event.event.spec.form
         if access.is_unclaimed:
             return {"name": "", "email": ""}
         if person is None:
@@ -160,7 +162,7 @@ class EditRegistrationPages:
         problem: Problem | None = None,
     ) -> HttpResponse:
         pages = self._pages
-        event = _with_selected_choices(pages.translated(request, access.entry.event), values)
+        event = _with_selected_choices(pages.translated(request, access.cached_event.event), values)
         language = pages.language(request)
         errors = faults_by_field(problem, language)
         if access.seat is not None:  # errors of a single ticket lack the form's ticket prefix
@@ -192,7 +194,7 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
 
     An attendee whose ticket has its own encrypted personal data (`box`) edits it through a separate link.
     """
-    registration, form = access.registration, access.entry.event.spec.form
+    registration, form = access.registration, access.cached_event.event.spec.form
     return [
         TicketFields(
             ticket.number,
@@ -228,7 +230,7 @@ def _build_change_body(
 ) -> ChangeBody:
     """Build the API request body from the changed fields. An attendee whose name is unchanged keeps their
     address. Raises `Problem`."""
-    spec = _with_selected_choices(access.entry.event, stored_fields).spec
+    spec = _with_selected_choices(access.cached_event.event, stored_fields).spec
 
     def changed_answers(prefix: str, questions: Collection[Question]) -> dict[str, Any]:
         submitted = {

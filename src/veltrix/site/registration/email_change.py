@@ -260,8 +260,8 @@ class EmailChangeOperations:
             "too_many_mails",
         ),
     )
-    async def ask(self, request: HttpRequest, body: AddressBody, subject: RegistrationAccess) -> None:
-        await self._send_confirmation_link(request, subject, body.email, request.derive("mail", 8).hex())
+    async def ask(self, request: HttpRequest, body: AddressBody, access: RegistrationAccess) -> None:
+        await self._send_confirmation_link(request, access, body.email, request.derive("mail", 8).hex())
 
     @html_page("GET", "/a/{proof}", "newAddressPage", Audience.ADDRESSEE, "address_link_over")
     async def show(self, request: HttpRequest) -> HttpResponse:
@@ -316,7 +316,7 @@ class EmailChangeOperations:
 
         `once` is an optional deduplication key for the mail.
         """
-        registration, event = access.registration, access.entry.event
+        registration, event = access.registration, access.cached_event.event
         faults = [*check_email("/email", email, self._settings.current.private_domains)]
         if faults:
             raise invalid_body(*faults)
@@ -434,7 +434,7 @@ class EmailChangeOperations:
         *,
         sent: _SentMail | None = None,
     ) -> HttpResponse:
-        pages, event = self._pages, access.entry.event
+        pages, event = self._pages, access.cached_event.event
         await pages.load_branding(request, event.organizer, event.id)
         language, person = pages.language(request), await self._person(access.registration, access.seat)
         status = None if sent is None else await self._mailer.status(sent.letter)

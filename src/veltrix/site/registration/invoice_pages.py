@@ -88,7 +88,7 @@ class InvoicePart:
         ):
             return None
         try:
-            details = await invoices.details.of(access.entry.event.organizer)
+            details = await invoices.details.load(access.cached_event.event.organizer)
         except Problem:
             return None
         bill = next(iter(await invoices.bills_for(access, None)), None)
@@ -96,7 +96,7 @@ class InvoicePart:
             return None
         issued = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
         invoice_texts, invoice, is_outdated = (
-            await invoices.present_texts(bill),
+            await invoices.current_texts(bill),
             bill.invoice,
             bill.is_outdated(),
         )

@@ -118,7 +118,7 @@ class MailPreferencePages:
         require_media_type(request.headers.get(b"content-type"), _FORM_MEDIA_TYPES[:1])
         await request.body(self._settings.current.body_max_bytes)
         access = await self._registrations.resolve_for_page(request)
-        await self._tickets.send_to(access.entry, access.person, await self._email_of_link(access))
+        await self._tickets.send_to(access.cached_event, access.person, await self._email_of_link(access))
         return self._pages.redirect(request, f"/r/{access.link}/mail", "&done=sent")
 
     @Operation(
@@ -133,8 +133,8 @@ class MailPreferencePages:
         returns="The preferences",
         problems=(*BY_REF, "person_erased"),
     )
-    async def read(self, subject: RegistrationAccess) -> Preferences:
-        organizer, addresses = await self._recipient_from_link(subject)
+    async def read(self, access: RegistrationAccess) -> Preferences:
+        organizer, addresses = await self._recipient_from_link(access)
         return Preferences(await self._subscriptions(organizer, addresses))
 
     @Operation(
@@ -178,7 +178,7 @@ class MailPreferencePages:
 
         Hashes of older normalized forms of the address come last.
         """
-        organizer, email = access.entry.event.organizer, await self._email_of_link(access)
+        organizer, email = access.cached_event.event.organizer, await self._email_of_link(access)
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(email))
 
     async def _email_of_link(self, access: RegistrationAccess) -> str:

@@ -191,7 +191,7 @@ class OrderPageBuilder:
             menu,
             frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
             self._event.spec.ends_ms(),
-            ticket_seats_label(self._event.spec, order.spots().values(), self._fmt.language)
+            ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
             if shows_seats
             else "",
             seat_warnings(order, self._event.spec) if shows_seats else [],

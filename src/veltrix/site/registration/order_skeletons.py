@@ -119,7 +119,7 @@ class OrderSkeletons:
         cached, second = self._by_shape.get(shape), now_ms // SECOND_MS
         if cached is not None and cached.is_proven and cached.second == second:
             placeholders.numbered.update(cached.numbered)
-            self._name_own_values(order, builder, cached.model, placeholders)
+            self._fill_placeholders(order, builder, cached.model, placeholders)
             return cached.model
         model = _with_placeholders(order, builder.view(), arrange, placeholders)
         if shape is not None and (cached or len(self._by_shape) < limits.PAGES_CACHED):
@@ -154,7 +154,7 @@ class OrderSkeletons:
             list(map(_CONSENT, person.consents)),
         )
 
-    def _name_own_values(
+    def _fill_placeholders(
         self,
         order: Registration,
         builder: RegistrationViewBuilder,
@@ -174,7 +174,7 @@ class OrderSkeletons:
                 _name_ticket(index, identity, placeholders)
         if model.page.spots:
             placeholders.name(
-                "spots", ticket_seats_label(self._event.spec, order.spots().values(), self._language)
+                "spots", ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._language)
             )
         if view.payment and view.payment.transfer:
             statement = holder_statement([(self._event, order)])

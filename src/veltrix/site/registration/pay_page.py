@@ -60,7 +60,7 @@ class PayPages:
     async def _open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
         """The open payment that this page's button started. It may cover only other occurrences of the
         booking."""
-        organizer, payments = access.entry.event.organizer, self._payments
+        organizer, payments = access.cached_event.event.organizer, self._payments
         if record := await payments.payable(organizer, access.registration):
             return record
         unpaid = await payments.purchases.owed_with(access.registration, all_dates=True)
@@ -79,7 +79,7 @@ class PayPages:
         async def submit(command: OpenPayment) -> HttpResponse:
             return await self._pages.submit_and_redirect(request, access, identity, command, command.payment)
 
-        organizer, language = access.entry.event.organizer, self._pages.language(request)
+        organizer, language = access.cached_event.event.organizer, self._pages.language(request)
         return await self._payments.begin(
             organizer, access.registration, language, submit, at_door=at_door, on_page=True
         )
@@ -88,7 +88,9 @@ class PayPages:
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Redirect to the provider once it has opened the payment; until then, show a waiting page."""
         access = await self._registrations.resolve_for_page(request)
-        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        await self._pages.load_branding(
+            request, access.cached_event.event.organizer, access.cached_event.event.id
+        )
         record = await self._open_payment(access)
         if record is not None:
             record = await self._payments.resume(record)
@@ -102,10 +104,10 @@ class PayPages:
         have paid.
         """
         access, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
-        record = await self._payments.opened(access.entry.event.organizer, access.registration)
+        record = await self._payments.opened(access.cached_event.event.organizer, access.registration)
         if record is not None:
             record = await self._payments.check_on_return(record)
-        url_payment = await self._named_payment(request, access)
+        url_payment = await self._payment_from_url(request, access)
         if url_payment is not None and url_payment.value.return_url:
             if record is None and url_payment.value.stage is Stage.OPEN:  # the log is ahead of the record
                 url_payment = await self._payments.check_on_return(url_payment)
@@ -114,14 +116,14 @@ class PayPages:
         done = "paying" if result == "pending" else result
         return self._pages.redirect(request, f"/r/{access.link}", f"&done={done}")
 
-    async def _named_payment(
+    async def _payment_from_url(
         self, request: HttpRequest, access: RegistrationAccess
     ) -> Record[PaymentRecord] | None:
         """The payment in the URL, if the holder of this registration began it."""
         payment_id, registration = lenient_query(request.scope).get("payment", ""), access.registration
         if not is_id(PAYMENT, payment_id):
             return None
-        record = await self._payments.records.get(access.entry.event.organizer, payment_id)
+        record = await self._payments.records.get(access.cached_event.event.organizer, payment_id)
         if record is None or registration.id not in (record.value.registration, *record.value.dates):
             return None
         return record if record.value.is_of_holder(registration) else None

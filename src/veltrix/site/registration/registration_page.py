@@ -136,11 +136,15 @@ class RegistrationViewLoader:
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
-            ahead = await self._waitlists.ahead(registration, access.entry.partition)  # too long to count
+            ahead = await self._waitlists.ahead(
+                registration, access.cached_event.partition
+            )  # too long to count
         elif registration.status is RegistrationStatus.WAITLISTED:
             ahead = await queries.waiting_ahead(registration)
         joins_late = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
-        if joins_late and await self._gateway.has_rules(access.entry.partition, Fix.ONE_ADMISSION.since):
+        if joins_late and await self._gateway.has_rules(
+            access.cached_event.partition, Fix.ONE_ADMISSION.since
+        ):
             registration = replace(registration)
             prorate_waiting_tickets(event, registration, now_ms)
         builder = RegistrationViewBuilder(
@@ -158,7 +162,7 @@ class RegistrationViewLoader:
         builder.holds_pass = await self._booked_occurrences.holds_pass(registration)
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         builder.chargebacks = await self._refunds.chargebacks(access)
-        builder.places = await self._waitlists.addons_ahead(registration, access.entry.partition)
+        builder.places = await self._waitlists.addons_ahead(registration, access.cached_event.partition)
         if offers_addons(event, registration) and access.seat is None:
             view = await queries.event(event.id)
             builder.pools = () if view is None else view.pools
@@ -268,16 +272,16 @@ class RegistrationRenderer:
         self, request: HttpRequest, access: RegistrationAccess, placeholders: Placeholders | None = None
     ) -> dict[str, Any]:
         pages = self._pages
-        await pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
-        request.use_event_languages(access.entry.event.spec)
+        await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
+        request.use_event_languages(access.cached_event.event.spec)
         fmt = pages.formatter(request)
-        translated = self._translated(request, access.entry.event, fmt)
+        translated = self._translated(request, access.cached_event.event, fmt)
         transferred = await self._transferred.of(access)
         refund_form = await self._refund_forms.load(access, transferred)
         if (former := access.former_holder) is None:
             values = await self._holder_values(request, access, translated, refund_form, fmt, placeholders)
         else:
-            values = await self._order_values(request, access, former)
+            values = await self._former_holder_values(request, access, former)
         if refund_form is not None and not refund_form.is_needed:
             refund_form = None
         facts, spec = translated.facts, translated.event.spec
@@ -327,7 +331,7 @@ class RegistrationRenderer:
         builder.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
         name, email = (reader.name, reader.email) if (reader := builder.reader) else ("", "")
         mail_problem = (
-            await self._mail_reach.mail_trouble(event.organizer, email) if email else DeliveryProblem.NONE
+            await self._mail_reach.delivery_problem(event.organizer, email) if email else DeliveryProblem.NONE
         )
         parts: dict[str, Any] = {key: await part(request, access) for key, part in self._parts.items()}
         colour, refunds_others = request.branding.colour, refund_form and refund_form.refunds_others
@@ -371,7 +375,7 @@ class RegistrationRenderer:
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
         }
 
-    async def _order_values(
+    async def _former_holder_values(
         self, request: HttpRequest, access: RegistrationAccess, former: FormerHolder
     ) -> dict[str, Any]:
         return {
@@ -419,8 +423,8 @@ class RegistrationPages:
             if not self._registrations.is_mail_code(access, query["code"]):
                 return await self._renderer.page(request, access, problem=Problem("wrong_mail_code"))
             return await self._renderer.mail_code_page(request, access, query["code"])
-        await self._payments.poll_soon(access.entry.event.organizer, registration)
-        if access.is_unclaimed and can_change(registration, access.entry.event):
+        await self._payments.poll_soon(access.cached_event.event.organizer, registration)
+        if access.is_unclaimed and can_change(registration, access.cached_event.event):
             return self._pages.redirect(request, f"/r/{access.link}/change")
         if not query.keys() & {"all", "done"} and should_show_tickets_first(access, self._clock.now_ms()):
             return self._pages.redirect(request, f"/r/{access.link}/tickets")
@@ -529,11 +533,11 @@ class RegistrationPages:
         if done == "addons" and (ticket is None or not ticket.active):
             return ""
         is_due = done in (*_UNPAID_ACTIONS, "paid") and bool(
-            registration.payment and holder_statement([(access.entry.event, registration)]).due_minor
+            registration.payment and holder_statement([(access.cached_event.event, registration)]).due_minor
         )
         if (done in _UNPAID_ACTIONS and not is_due) or (done == "paid" and is_due):
             return ""
-        if done in _HIDDEN_IF_EVENT_CANCELLED and access.entry.event.status is EventStatus.CANCELLED:
+        if done in _HIDDEN_IF_EVENT_CANCELLED and access.cached_event.event.status is EventStatus.CANCELLED:
             return ""
         if done == "invoice":
             return str(texts(self._pages.language(request), "invoices")["page"]["done"])
@@ -545,7 +549,7 @@ class RegistrationPages:
         text: Mapping[str, str] = texts(self._pages.language(request), "pages")
         if ticket.addon is UNSET:
             return text["done_seat"].format(number=access.registration.place_of(ticket.number))
-        spec = self._pages.translated(request, access.entry.event).spec
+        spec = self._pages.translated(request, access.cached_event.event).spec
         return text["done_addon"].format(
             addon=ticket_kind_label(spec, ticket.kind, self._pages.formatter(request))
         )

@@ -48,13 +48,13 @@ class SeatChoicePages:
         values: dict[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
-        order, event, pages = access.registration, access.entry.event, self._pages
+        order, event, pages = access.registration, access.cached_event.event, self._pages
         hall, chosen = hall_of(event.spec), _chosen_seats(access, values)
         if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
-        taken = (await self._availability.taken(event)).difference(order.spots().values())
+        taken = (await self._availability.taken(event)).difference(order.reserved_seats().values())
         tickets = [
             MapTicket(
                 f"spot.{ticket.number}", ticket_kind_label(spec, ticket.kind, fmt), chosen[ticket.number]
@@ -79,10 +79,10 @@ class SeatChoicePages:
 
 def _chosen_seats(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
     """Return the seat key for each ticket number: the seat chosen in the form, or else the current seat."""
-    hall = hall_of(access.entry.event.spec)
+    hall = hall_of(access.cached_event.event.spec)
     return {
         number: requested
         if hall and (requested := values.get(f"spot.{number}", "")) in hall.spots
         else current
-        for number, current in access.registration.spots().items()
+        for number, current in access.registration.reserved_seats().items()
     }

@@ -16,6 +16,6 @@ def seat_warnings(order: Registration, spec: EventSpec) -> list[str]:
         return []
     warnings = {
         "replaced": any(ticket.wished_spot and order.seat_of(ticket) for ticket in order.seats),
-        "apart": len(hall.groups(order.spots().values())) > 1,
+        "apart": len(hall.groups(order.reserved_seats().values())) > 1,
     }
     return [name for name, applies in warnings.items() if applies]

@@ -140,7 +140,7 @@ def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[Ticke
 
 def _alternatives(spec: EventSpec, ticket: Ticket) -> list[str]:
     """Return the keys of the other add-ons in this add-on's group."""
-    own_type = spec.category(ticket.category)
+    own_type = spec.ticket_type(ticket.category)
     return [
         other.key
         for other in spec.categories
@@ -205,7 +205,10 @@ class SlotChoicePages:
             ],
             party=[]
             if is_adding
-            else [(member.number, order.place_of(member.number)) for member in _party(order, item)],
+            else [
+                (member.number, order.place_of(member.number))
+                for member in _tickets_in_same_slot(order, item)
+            ],
             may_remove=may_remove,
             values={},
             errors={},
@@ -220,7 +223,7 @@ def _requested_item(order: Registration, values: Mapping[str, str]) -> Ticket | 
     return active_ticket(order, whole_number(values.get("add", values.get("seat", ""))) or 0)
 
 
-def _party(order: Registration, item: Ticket) -> list[Ticket]:
+def _tickets_in_same_slot(order: Registration, item: Ticket) -> list[Ticket]:
     """Return the order's tickets that have the same entry time as `item` and are not checked in."""
     return [
         ticket
@@ -258,7 +261,7 @@ def _command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | Ch
     """Build the command for the submitted dialog: `ChooseAddOn` adds a slot, and `Move` changes a slot or
     ticket type.
     """
-    order, spec = access.registration, access.entry.event.spec
+    order, spec = access.registration, access.cached_event.event.spec
     ticket, slot = _requested_item(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
     if ticket is not None and values.get("category") in (ticket.category, *_alternatives(spec, ticket)):
         return Move(order.id, ticket.number, values["category"])

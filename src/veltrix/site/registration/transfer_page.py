@@ -77,8 +77,13 @@ class TicketTransferPages:
             offer = await self._offers.build_offer(access, number)
         except Problem as problem:
             return await self._registration_pages.page(request, access, problem=problem)
-        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
-        event, language = self._pages.translated(request, access.entry.event), self._pages.language(request)
+        await self._pages.load_branding(
+            request, access.cached_event.event.organizer, access.cached_event.event.id
+        )
+        event, language = (
+            self._pages.translated(request, access.cached_event.event),
+            self._pages.language(request),
+        )
         text, view = texts(language, "pages"), event_view(event, language, self._clock.now_ms())
         waitlisted = access.registration.status is RegistrationStatus.WAITLISTED
         message = text["offer_message_waits" if waitlisted else "offer_message"].format(
@@ -141,17 +146,17 @@ class TicketTransferPages:
         ticket: Ticket,
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
-        event = access.entry.event
+        event = access.cached_event.event
         body = _build_transfer_body(
             values, access, ticket, self._settings.current.private_domains, self._pages.language(request)
         )
         locale = self._pages.mail_locale(request, event)
         command = await self._registrations.transfer_command(access, body, identity, locale)
         content = fingerprint_content((identity.route, access.registration.id), canonical_json(body).decode())
-        envelope = self._submitter.envelope(identity, access.entry, command, content)
+        envelope = self._submitter.envelope(identity, access.cached_event, command, content)
         access.add_preconditions(envelope)
         await self._submitter.mail_limit.check_change(envelope, event, access.registration)
-        outcome = await self._submitter.submit_form(request, envelope, access.entry.partition)
+        outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
         updated_registration: Registration | None = None
         if isinstance(outcome, DecidedCommand):
             if outcome.decision.outcome is not Outcome.ACCEPTED:
@@ -159,7 +164,7 @@ class TicketTransferPages:
             updated_registration = None if outcome.own is None else outcome.own.fact.registration
         if updated_registration is None:  # not decided yet
             split = await self._registrations.transfer_splits_off(
-                access.registration, ticket.number, access.entry.partition
+                access.registration, ticket.number, access.cached_event.partition
             )
             return f"/r/{await self._offers.new_holder_link(access.registration, ticket, split=split)}"
         return f"/r/{await self._new_link(updated_registration, ticket)}"
@@ -203,10 +208,10 @@ class TicketTransferPages:
     ) -> HttpResponse:
         pages, token = self._pages, request.params["offer"]
         access, ticket = await self._offers.resolve_offer(token)
-        if access.entry.event.status is EventStatus.CANCELLED:
+        if access.cached_event.event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED.value)
-        await pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
-        event, language = pages.translated(request, access.entry.event), pages.language(request)
+        await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
+        event, language = pages.translated(request, access.cached_event.event), pages.language(request)
         page_view = event_view(event, language, self._clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
         registration = access.registration
@@ -252,7 +257,7 @@ def _build_transfer_body(
     language: str,
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
-    form, type_keys = access.entry.event.spec.form, access.registration.ticket_types_of(ticket.number)
+    form, type_keys = access.cached_event.event.spec.form, access.registration.ticket_types_of(ticket.number)
     questions = ticket_questions(form, type_keys)
     ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
     registration_answers = parse_form_answers(
@@ -267,7 +272,9 @@ def _build_transfer_body(
     except msgspec.ValidationError as error:
         raise invalid_body(parse_msgspec_error(str(error))) from None
     faults = [*check_contact("/contact", body.contact, private_domains)]
-    faults += check_limits(form, access.entry.event.spec.starts_local, registration_answers, [ticket_answers])
+    faults += check_limits(
+        form, access.cached_event.event.spec.starts_local, registration_answers, [ticket_answers]
+    )
     faults += check_answers(form.with_files_later(), registration_answers, [ticket_answers], [type_keys])
     if faults:
         raise invalid_body(*faults)

@@ -115,7 +115,7 @@ class Basket(Checkout):
             for steps in zip(self.steps, *available, strict=True)
         ]
         self.slots.faults += [
-            self._dated(date, fault)
+            self._prefix_with_date(date, fault)
             for date in self.dates
             for fault in date.slots.faults
             if not self.slots.faults
@@ -167,9 +167,9 @@ class Basket(Checkout):
             if applies
         )
         reason = date.page.closed or date.page.opens or next(titles, date.slots.entry_fault)
-        return reason and self._dated(date, reason)
+        return reason and self._prefix_with_date(date, reason)
 
-    def _dated(self, date: Checkout, text: str) -> str:
+    def _prefix_with_date(self, date: Checkout, text: str) -> str:
         colon = texts(self._fmt.language, "formats")["colon"]
         return f"{format_start(date.view.event, self._fmt)}{colon} {text}"
 

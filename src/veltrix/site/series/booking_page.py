@@ -141,7 +141,7 @@ class BookingPages:
         identity = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
         # A repeated form is not checked again: its own booking may have taken the last seat.
         is_repeated = await self._operations.has_booking(request.params["organizer"], identity)
-        if not is_repeated and (feedback := await self._objection(request, values)):
+        if not is_repeated and (feedback := await self._validate_form(request, values)):
             return await self._render(request, values, feedback)
         try:
             booking = await request.patience.retry(partial(self._submit, request, values, identity))
@@ -168,7 +168,7 @@ class BookingPages:
         reasons = (form_error(fault, self._pages.language(request)) for fault in problem.errors)
         return Feedback(409, obstacle=" ".join(reasons))
 
-    async def _objection(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
+    async def _validate_form(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
         """Return feedback if the visitor must review the form before booking, otherwise None."""
         basket, code = await self._basket(request, values)
         if code.fault or basket.obstacle:

@@ -157,11 +157,13 @@ class BookingPart:
         total, due, refund, fee = await self._format_amounts(
             order, cancellable, registration.seats[0].currency, language, now_ms
         )
-        is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(access.entry.event)
+        is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
+            access.cached_event.event
+        )
         if is_course and active[0] not in cancellable:  # the course has begun
             cancellable, refund = [], ""
         cancellable_times = [_ticket_start(occurrence, self._fmt(language)) for occurrence in cancellable]
-        current, terms = BookedOccurrence(registration, access.entry.event), ""
+        current, terms = BookedOccurrence(registration, access.cached_event.event), ""
         if is_course and current.is_active:
             current_spec, first_spec = (
                 BookedSpec(occurrence.registration, occurrence.event.spec)
@@ -214,7 +216,7 @@ class BookingPart:
 
     def _occurrence_link(self, occurrence: BookedOccurrence, language: str) -> OccurrenceLink:
         link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
-        seats = occurrence.registration.spots().values() if occurrence.is_active else ()
+        seats = occurrence.registration.reserved_seats().values() if occurrence.is_active else ()
         return OccurrenceLink(
             _ticket_start(occurrence, self._fmt(language)),
             link,

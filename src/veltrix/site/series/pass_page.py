@@ -154,7 +154,7 @@ class PassPart:
 
     async def of_visit(self, request: HttpRequest, access: RegistrationAccess) -> PassLinkView | None:
         """The link from a visit's page to its pass; None unless the same person holds both."""
-        registration, event = access.registration, access.entry.event
+        registration, event = access.registration, access.cached_event.event
         visit = registration.visit
         if not visit or access.seat is not None:
             return None
@@ -174,7 +174,7 @@ class PassPart:
 
     async def part(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
-        visit_pass, event = access.registration, access.entry.event
+        visit_pass, event = access.registration, access.cached_event.event
         if access.seat is not None or not pass_terms_of(event.spec, visit_pass):
             return None
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
@@ -330,7 +330,7 @@ class PassPages:
         values: dict[str, str] | None = None,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        visit_pass, event = access.registration, self._pages.translated(request, access.entry.event)
+        visit_pass, event = access.registration, self._pages.translated(request, access.cached_event.event)
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         if not may_withdraw(spec, visit_pass, now_ms):
             return self._pages.redirect(request, f"/r/{access.link}")
@@ -359,7 +359,7 @@ class PassPages:
     ) -> None:
         """Mail the confirmation of a withdrawal, with its time, if the form gave an address other than the
         contact's."""
-        event, language = access.entry.event, self._pages.language(request)
+        event, language = access.cached_event.event, self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         is_contact_address = personal_data.person is not None and canonical_email(
             personal_data.person.email

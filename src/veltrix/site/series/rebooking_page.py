@@ -61,14 +61,14 @@ class RebookingPart:
         again after rebooking. `instead` is the start and link of the replacement if the order was already
         rebooked. `why` explains why rebooking is impossible. `series` is the path of the series page.
         """
-        if access.seat is not None or access.entry.event.spec.series is None:
+        if access.seat is not None or access.cached_event.event.spec.series is None:
             return None
         if instead := await self._replacement(request, access):
             return {"dates": [], "instead": instead, "why": ""}
         if reason := await self._refusal_reason(request, access):
             return {"dates": [], "instead": None, "why": reason, "series": ""}
-        alternatives = await self._rebookings.alternatives(access.registration, access.entry.event)
-        language, event = self._pages.language(request), access.entry.event
+        alternatives = await self._rebookings.alternatives(access.registration, access.cached_event.event)
+        language, event = self._pages.language(request), access.cached_event.event
         series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
         if alternatives is None:
             is_cancelled = event.status is EventStatus.CANCELLED and access.registration.status in ACTIVE
@@ -95,7 +95,9 @@ class RebookingPart:
         ]
         due_minor = due_again_minor(event, access.registration)
         due = fmt.money(due_minor, access.registration.seats[0].currency) if due_minor else ""
-        from_ms = await self._rebookings.replacements.refunds_from_ms(access.registration, access.entry.event)
+        from_ms = await self._rebookings.replacements.refunds_from_ms(
+            access.registration, access.cached_event.event
+        )
         return {
             "dates": dates,
             "instead": None,
@@ -116,20 +118,20 @@ class RebookingPart:
         registration, words = access.registration, texts(self._pages.language(request), "pages")
         is_visit = registration.visit is not UNSET
         if not (registration.is_test_mode or is_visit) or not await self._rebookings.series_if_allowed(
-            registration, access.entry.event
+            registration, access.cached_event.event
         ):
             return ""
         if not is_visit:
             return str(words["date_practice"])
         if not await self._bookings.holds_pass(registration):
             return str(words["date_not"])
-        is_cancelled = access.entry.event.status is EventStatus.CANCELLED
+        is_cancelled = access.cached_event.event.status is EventStatus.CANCELLED
         return str(words["date_on_card" if is_cancelled else "date_by_card"])
 
     async def _replacement(self, request: HttpRequest, access: RegistrationAccess) -> tuple[str, str] | None:
         """The start time and link of the registration that replaced this one."""
         replacement = await self._rebookings.find_replacement(
-            access.entry.event.organizer, access.registration
+            access.cached_event.event.organizer, access.registration
         )
         if replacement is None or not await is_same_person(self._vault, access.registration, replacement):
             return None
@@ -149,7 +151,7 @@ class RebookingPart:
     async def claim_minor(self, access: RegistrationAccess) -> int:
         """The refund that can be claimed for a cancelled occurrence. Zero where the organizer decides: for
         tickets that were used or already cancelled, and after a chargeback."""
-        registration, event = access.registration, access.entry.event
+        registration, event = access.registration, access.cached_event.event
         if access.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
         statement = statement_of(event, registration)
@@ -189,8 +191,13 @@ class RebookingPages:
         registration, done = access.registration, ""
         if await self._part.claim_minor(access):
             command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
-            await self._submitter.announcer.announce(access.entry.event.organizer, registration, command)
-            if await self._system_commands.submit_named(access.entry, command, "money back", name) is None:
+            await self._submitter.announcer.announce(
+                access.cached_event.event.organizer, registration, command
+            )
+            if (
+                await self._system_commands.submit_named(access.cached_event, command, "money back", name)
+                is None
+            ):
                 done = "&done=pending"
         return self._pages.redirect(request, f"/r/{access.link}", done)
 
@@ -203,7 +210,7 @@ class RebookingPages:
         try:
             new_registration = await self._rebookings.rebook(
                 access.registration,
-                access.entry.event,
+                access.cached_event.event,
                 values.get("date", ""),
                 by_link=True,
                 request=request,

@@ -96,7 +96,7 @@ class VisitPages:
         pages, event = self._pages, view.event
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
-        type_key = pass_terms_of(access.entry.event.spec, access.registration)[0].ticket
+        type_key = pass_terms_of(access.cached_event.event.spec, access.registration)[0].ticket
         (type_key,) = ticket_types_at(view, [type_key])
         hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": type_key}
         free_addons = [

@@ -224,6 +224,6 @@ def _ticket_counts(event: Event, registration: Registration, language: str) -> l
     for key, count in Counter(
         ticket.category for ticket in registration.tickets() if not ticket.part_of
     ).items():
-        ticket_type = event.spec.category(key)
+        ticket_type = event.spec.ticket_type(key)
         counts.append((count, key if ticket_type is None else ticket_type.title.best(language)))
     return counts

@@ -18,7 +18,7 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, AdminActions
-from veltrix.ports.notification.notices import Wanted
+from veltrix.ports.notification.notices import NoticeFilter
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
@@ -48,7 +48,7 @@ async def queue_ticket_resend(
     """Queue admin actions that resend tickets. `requests` maps each person (a keyed hash) to an idempotency
     key; repeating a key does nothing."""
     event, now_ms = cached_event.event, clock.now_ms()
-    notice_filter = Wanted(event=event.id)
+    notice_filter = NoticeFilter(event=event.id)
     await store.add_actions(
         [
             AdminAction(
@@ -138,15 +138,17 @@ class ResendTicketsOperations:
         problems=(*BY_REF, "organizers_only"),
     )
     async def send_for_registration(
-        self, request: HttpRequest, _body: NoBody, subject: RegistrationAccess
+        self, request: HttpRequest, _body: NoBody, access: RegistrationAccess
     ) -> None:
         """Resend the tickets of a registration's contact, once for each Idempotency-Key."""
-        request_identity = self._registrations.build_request(request, "POST", "tickets", subject)
+        request_identity = self._registrations.build_request(request, "POST", "tickets", access)
         idempotency_key = (
-            f"tickets {subject.registration.id} {request_identity.credential} {request_identity.key}"
+            f"tickets {access.registration.id} {request_identity.credential} {request_identity.key}"
         )
-        person = subject.registration.person
-        await queue_ticket_resend(self._clock, self._settings_store, subject.entry, {person: idempotency_key})
+        person = access.registration.person
+        await queue_ticket_resend(
+            self._clock, self._settings_store, access.cached_event, {person: idempotency_key}
+        )
 
     async def _load_event(self, request: HttpRequest) -> CachedEvent:
         cached_event = await self._event_cache.find(request.params["event"])

@@ -76,7 +76,7 @@ class TicketDownloads:
         """
         tickets = await self._tickets.load_valid_tickets(request)
         spec, access, language = tickets.event.spec, tickets.subject, self._pages.language(request)
-        latest = await latest_sequence(self._queries, access.entry)
+        latest = await latest_sequence(self._queries, access.cached_event)
         uid, sequence = entry_identity(access.registration.id, access.seat, tickets.person, latest)
         calendar = new_calendar("PUBLISH")
         for day_uid, day, cancelled in calendar_periods(spec, uid, tickets.schedule):

@@ -10,7 +10,7 @@ from veltrix.domain.events.event import Day, Event, EventStatus
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import as_scheduled
-from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.venues import is_joined_by_link, join_url_for
 from veltrix.ports.system import Clock
@@ -84,7 +84,7 @@ class TicketPage:
             link=tickets.subject.link,
             single=tickets.subject.seat,
             zone=spec.time_zone,
-            ends_ms=spanning(spec).ends_ms(),
+            ends_ms=extended_to_last_slot(spec).ends_ms(),
             is_live=awaits_check_in or tickets.view.is_pending,
             version=registration.version,
             wallets=wallets_for_device(request.headers, self._settings.current.wallets),
@@ -123,7 +123,7 @@ class TicketPage:
 
 def should_show_tickets_first(access: RegistrationAccess, now_ms: int) -> bool:
     """Whether the link should open the tickets now, instead of the registration's page."""
-    event = access.entry.event
+    event = access.cached_event.event
     if access.registration.status is not RegistrationStatus.CONFIRMED:
         return False
     if pass_terms_of(event.spec, access.registration) or is_joined_by_link(event.spec):  # nothing is scanned

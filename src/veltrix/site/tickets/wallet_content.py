@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.domain.events.event import Event
-from veltrix.domain.mail.announcements import changes_since, own_moves
+from veltrix.domain.mail.announcements import changes_since, schedule_moves
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, party_schedule
-from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.formatting.event_changes import change_text
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.formatter import Formatter
@@ -34,7 +34,7 @@ def pass_content(
     A multi-day pass starts on the current or next day.
     """
     schedule = party_schedule(event.spec, registration, [ticket.number])
-    spec = as_scheduled(spanning(event.spec), schedule)
+    spec = as_scheduled(extended_to_last_slot(event.spec), schedule)
     day = spec.current_day(now_ms)
     starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
     return WalletPassContent(
@@ -74,6 +74,6 @@ def _last_change(event: Event, schedule: Sequence[ScheduleEntry], language: str)
         event.spec,
         language,
         fmt,
-        own_moves(event, schedule, last.version),
+        schedule_moves(event, schedule, last.version),
     )
     return "\n".join(filter(None, (text.headline, text.instead, text.note)))

@@ -29,7 +29,7 @@ class WalletData(PersonalDataStore):
                 await self._wallets.forget_phones(registration.id, devices)
 
     async def _devices(self, presence: Presence) -> list[KeptWalletDevice]:
-        tickets = _tickets(presence)
+        tickets = _wallet_pass_serials(presence)
         return [
             KeptWalletDevice(serial.registration, serial.seat, device, push_token)
             for registration in sorted({ticket.registration for ticket in tickets})
@@ -39,7 +39,7 @@ class WalletData(PersonalDataStore):
         ]
 
 
-def _tickets(presence: Presence) -> set[WalletPassSerial]:
+def _wallet_pass_serials(presence: Presence) -> set[WalletPassSerial]:
     """Return the wallet pass serials of the tickets that the person holds or held.
 
     A ticket with its own encrypted personal data (`box`) belongs to that guest, not to the order's contact.

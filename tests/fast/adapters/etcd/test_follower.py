@@ -31,7 +31,7 @@ class CancelledWatch:
         """Do nothing, because the watch has already ended."""
 
 
-class Client:
+class RecordingEtcdClient:
     """A fake `EtcdClient` that records how the follower reported the end of its first watch."""
 
     def __init__(self, reason: str) -> None:
@@ -58,7 +58,7 @@ class Client:
     ],
 )
 def test_cancelled_watch_triggers_new_login_only_for_auth_errors(reason: str, stale: bool):
-    client = Client(reason)
+    client = RecordingEtcdClient(reason)
     follower = Follower(cast(EtcdClient, client), "/veltrix/", lambda _: None, lambda _: None)
     follower.start()
     try:

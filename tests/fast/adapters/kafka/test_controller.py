@@ -40,7 +40,7 @@ class _Client:
 async def test_missing_controller_raises_unavailable_immediately(controller: int, message: str) -> None:
     admin = Admin(KafkaSettings(("127.0.0.1:1",)))
     admin._admin = _Client(free_port(), controller)  # type: ignore[assignment]  # a partial fake
-    for request in (admin.cluster(), admin.shape("veltrix.commands")):
+    for request in (admin.cluster(), admin.describe_topic("veltrix.commands")):
         with pytest.raises(Unavailable, match=message):
             await request
 

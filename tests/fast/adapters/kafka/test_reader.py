@@ -17,7 +17,7 @@ from tests.support.kafka.mock_brokers import MockBrokers
 from veltrix.adapters.kafka import KafkaSettings
 from veltrix.adapters.kafka.reader import Reader
 
-COUNT = 3_000
+RECORD_COUNT = 3_000
 
 
 class _Admin:
@@ -30,7 +30,7 @@ class _Admin:
         await asyncio.sleep(0)
         before, self.before = self.before, lambda: None
         before()
-        return 0, COUNT
+        return 0, RECORD_COUNT
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def admin() -> _Admin:
 async def reader(admin: _Admin) -> AsyncIterator[Reader]:
     """A reader of one partition with records."""
     brokers = MockBrokers({"t": 1})
-    brokers.fill("t", 0, COUNT)
+    brokers.fill("t", 0, RECORD_COUNT)
     fake_admin: Any = admin
     reader = Reader(KafkaSettings((brokers.address,)), fake_admin, "t", 1, lambda: None)
     yield reader

@@ -22,10 +22,10 @@ from tests.support.webhook.scenes import (
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
-SLOW = [acts.hang, acts.drip(status_line=True)]
+SLOW_BEHAVIOURS = [acts.hang, acts.drip(status_line=True)]
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ async def sqlite_stores(tmp_path):
     await notification_settings.close()
 
 
-@pytest.mark.parametrize("behaviour", SLOW)
+@pytest.mark.parametrize("behaviour", SLOW_BEHAVIOURS)
 async def test_webhook_is_retried_after_receiver_timeout(sqlite_stores, behaviour):
     """Each of the five webhooks is processed but times out twice, which gives ten unknown outcomes."""
     flaky = FlakyHandler(behaviour, takes=True)
@@ -67,13 +67,15 @@ async def test_webhook_carries_cloud_event_without_personal_data(sqlite_stores):
 async def test_replay_delivers_dead_letter_once_after_receiver_recovers(sqlite_stores):
     async with fake_clock_receiver(acts.respond_with(500)) as receiver, delivering(*sqlite_stores) as harness:
         await harness.endpoint(receiver.url, kinds=frozenset({"event.created"}))
-        await harness.stage.event()
-        await harness.stage.publish()
+        await harness.fact_source.event()
+        await harness.fact_source.publish()
         (dead,) = await harness.until_finished(1)
         assert dead.status is NoticeStatus.DEAD
         assert len(receiver.ids) == 10  # every attempt of the retry schedule
         receiver.behaviour = acts.accept
-        await harness.action(AdminActionKind.REPLAY, wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})))
+        await harness.action(
+            AdminActionKind.REPLAY, wanted=NoticeFilter(statuses=frozenset({NoticeStatus.DEAD}))
+        )
 
         async def accepted():
             return (await harness.webhooks())[0].status is NoticeStatus.ACCEPTED

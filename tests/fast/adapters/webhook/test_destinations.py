@@ -12,7 +12,7 @@ import pytest
 from veltrix.adapters.webhook import HostResolver, WebhookDestinations
 from veltrix.ports.notification.channel import UrlRejectionReason
 
-KNOWN = {
+ADDRESSES_BY_HOST = {
     "public.example": "93.184.216.34",
     "inside.example": "10.0.0.5",
     "mixed.example": "93.184.216.34 ::1",
@@ -21,11 +21,11 @@ KNOWN = {
 
 async def fake_resolve(host, port):
     """Resolve only the host names in `ADDRESSES_BY_HOST`."""
-    if host not in KNOWN:
+    if host not in ADDRESSES_BY_HOST:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     return [
         (socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port))
-        for address in KNOWN[host].split()
+        for address in ADDRESSES_BY_HOST[host].split()
     ]
 
 

@@ -22,19 +22,19 @@ from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.messaging.webhook_endpoints import new_secret, scheme_of, verification_key
 from veltrix.ports.notification.settings import Scheme
 
-NOTICE = "ntc_00112233445566778899aabbccddeeff"
-ENDPOINT = "ep_ffeeddccbbaa99887766554433221100"
+WEBHOOK_ID = "ntc_00112233445566778899aabbccddeeff"
+ENDPOINT_ID = "ep_ffeeddccbbaa99887766554433221100"
 
 
 def headers(signature: str, at_s: int) -> dict[str, str]:
-    return {"webhook-id": NOTICE, "webhook-timestamp": str(at_s), "webhook-signature": signature}
+    return {"webhook-id": WEBHOOK_ID, "webhook-timestamp": str(at_s), "webhook-signature": signature}
 
 
 @given(st.binary(min_size=1, max_size=64), st.text(st.characters(exclude_categories=["Cs"]), max_size=500))
 def test_reference_library_verifies_symmetric_signature(key, text):
     secret = "whsec_" + base64.b64encode(key).decode()
     at_s, body = int(time.time()), text.encode()
-    signed = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
+    signed = headers(signatures([secret], ENDPOINT_ID, WEBHOOK_ID, at_s, body), at_s)
     Webhook(secret).verify(body, signed, json_parse=False)
     with pytest.raises(WebhookVerificationError):
         Webhook(secret).verify(body + b"!", signed, json_parse=False)
@@ -43,7 +43,7 @@ def test_reference_library_verifies_symmetric_signature(key, text):
 def test_signature_matches_standard_webhooks_example():
     secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
     signature = signatures(
-        [secret], ENDPOINT, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, b'{"test": 2432232314}'
+        [secret], ENDPOINT_ID, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, b'{"test": 2432232314}'
     )
     assert signature == "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 
@@ -53,23 +53,23 @@ def test_an_asymmetric_signature_verifies_with_the_public_key_alone():
     public = verification_key(secret)
     assert public.startswith("whpk_")
     assert secret.startswith("whsk_")
-    kind, _, encoded = signatures([secret], ENDPOINT, NOTICE, 1_700_000_000, b'{"a":1}').partition(",")
+    kind, _, encoded = signatures([secret], ENDPOINT_ID, WEBHOOK_ID, 1_700_000_000, b'{"a":1}').partition(",")
     assert kind == "v1a"
     key = Ed25519PublicKey.from_public_bytes(base64.b64decode(public.removeprefix("whpk_")))
-    key.verify(base64.b64decode(encoded), NOTICE.encode() + b'.1700000000.{"a":1}')
+    key.verify(base64.b64decode(encoded), WEBHOOK_ID.encode() + b'.1700000000.{"a":1}')
     with pytest.raises(InvalidSignature):
-        key.verify(base64.b64decode(encoded), NOTICE.encode() + b'.1700000000.{"a":2}')
+        key.verify(base64.b64decode(encoded), WEBHOOK_ID.encode() + b'.1700000000.{"a":2}')
 
 
 @given(st.binary(max_size=500), st.integers(0, 99))
 def test_reference_library_verifies_v2a_signature_only_for_its_endpoint(body, seed):
     secret = new_secret(Scheme.V2A, SeededRandomBytes(seed))
     at_s = int(time.time())
-    signed_headers = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
+    signed_headers = headers(signatures([secret], ENDPOINT_ID, WEBHOOK_ID, at_s, body), at_s)
     public = [verification_key(secret)]
-    WebhookAsymmetric(ENDPOINT, public).verify(body, signed_headers, json_parse=False)
+    WebhookAsymmetric(ENDPOINT_ID, public).verify(body, signed_headers, json_parse=False)
     with pytest.raises(WebhookVerificationError):
-        WebhookAsymmetric(ENDPOINT, public).verify(body + b"!", signed_headers, json_parse=False)
+        WebhookAsymmetric(ENDPOINT_ID, public).verify(body + b"!", signed_headers, json_parse=False)
     with pytest.raises(WebhookVerificationError):
         WebhookAsymmetric("ep_another", public).verify(body, signed_headers, json_parse=False)
 
@@ -94,7 +94,7 @@ def test_post_is_signed_with_every_active_secret():
     old, new = new_secret(Scheme.V1, SeededRandomBytes(1)), new_secret(Scheme.V1, SeededRandomBytes(2))
     pair = new_secret(Scheme.V1A, SeededRandomBytes(3))
     at_s = int(time.time())
-    signature = signatures([new, old, pair], ENDPOINT, NOTICE, at_s, b"{}")
+    signature = signatures([new, old, pair], ENDPOINT_ID, WEBHOOK_ID, at_s, b"{}")
     assert [part.split(",")[0] for part in signature.split(" ")] == ["v1", "v1", "v1a"]
     for secret in (old, new):
         Webhook(secret).verify(b"{}", headers(signature, at_s))
@@ -116,6 +116,6 @@ def test_new_symmetric_secret_has_standard_format():
 )
 def test_invalid_secret_raises_error_that_does_not_reveal_it(secret):
     with pytest.raises(BadSecret) as raised:
-        signatures([secret], ENDPOINT, NOTICE, 1, b"{}")
+        signatures([secret], ENDPOINT_ID, WEBHOOK_ID, 1, b"{}")
     body = secret.partition("_")[2]
     assert not body or body not in str(raised.value)

@@ -17,7 +17,7 @@ from veltrix.adapters.postgres.connections import Address, Age, NotPrimary, find
 from veltrix.ports.errors import Unavailable
 
 SETTINGS = PostgresSettings(("silent:1", "standby:1"))
-BOTH = [("silent", 1), ("standby", 1)]
+BOTH_HOSTS = [("silent", 1), ("standby", 1)]
 
 
 class FakeHosts:
@@ -31,7 +31,7 @@ class FakeHosts:
         self.dropped = 0
         self.promoted_after = promoted_after
         monkeypatch.setattr(connections, "open_link", self.open_link)
-        monkeypatch.setattr(connections, "see_leading", self.see_leading)
+        monkeypatch.setattr(connections, "require_primary", self.see_leading)
 
     async def open_link(self, settings: PostgresSettings, session: str, address: Address) -> Any:
         self.connected.append(address[0])
@@ -58,7 +58,7 @@ async def test_promoted_standby_is_found_without_waiting_for_silent_host(
 ) -> None:
     """The standby is polled over one connection, to spare the servers during the election."""
     hosts = FakeHosts(monkeypatch, promoted_after=3)
-    primary = await find_primary(SETTINGS, "probe", BOTH)
+    primary = await find_primary(SETTINGS, "probe", BOTH_HOSTS)
     assert primary.age.timeline == 2
     assert sorted(hosts.connected) == ["silent", "standby"]
     assert (hosts.checks, hosts.dropped) == (3, 0)
@@ -74,7 +74,7 @@ async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch:
     hosts = FakeHosts(monkeypatch, promoted_after=1_000)
     async with asyncio.timeout(10):
         with pytest.raises(Unavailable) as raised:
-            await find_primary(SETTINGS, "probe", BOTH)
+            await find_primary(SETTINGS, "probe", BOTH_HOSTS)
     assert "silent:1: did not answer in time; standby:1: standby:1 is not the primary" in str(raised.value)
     assert "postgres.hosts" in str(raised.value)
     assert hosts.dropped == 1

@@ -54,7 +54,7 @@ from veltrix.ports.log import Record
 from veltrix.ports.notification.notices import NoticeStatus, Planned
 
 STORES: list[Any] = [SqliteLog, SqliteLedger, SqliteNotices, SqliteVault, AccessFile, SqliteCoordinator]
-stores = pytest.mark.parametrize("store", STORES, ids=lambda store: store.__name__)
+for_each_store = pytest.mark.parametrize("store", STORES, ids=lambda store: store.__name__)
 DEADLINE_S = 20.0
 
 
@@ -125,7 +125,7 @@ def failing_commits(store: Any, code: int) -> Iterator[None]:
         store._writer.connection = connection
 
 
-@stores
+@for_each_store
 async def test_foreign_file_is_refused_and_left_unchanged(store: Any, tmp_path: Path):
     garbage, foreign, other = (tmp_path / name for name in ("garbage.db", "foreign.db", "other.db"))
     garbage.write_bytes(b"this is no database at all, but long enough to look at" * 50)
@@ -142,7 +142,7 @@ async def test_foreign_file_is_refused_and_left_unchanged(store: Any, tmp_path: 
         assert path.read_bytes() == before
 
 
-@stores
+@for_each_store
 async def test_newer_schema_version_is_refused_with_remedy(store: Any, tmp_path: Path):
     path = tmp_path / "store.db"
     await (await store.open(path)).close()
@@ -164,7 +164,7 @@ def _create_obstructions(directory: Path) -> None:
     (directory / "file").write_text("")
 
 
-@stores
+@for_each_store
 async def test_unopenable_file_raises_unavailable_with_path(store: Any, tmp_path: Path):
     _create_obstructions(tmp_path)
     for path in (tmp_path / "directory.db", tmp_path / "file" / "store.db"):
@@ -173,7 +173,7 @@ async def test_unopenable_file_raises_unavailable_with_path(store: Any, tmp_path
         assert str(path) in str(refused.value)
 
 
-@stores
+@for_each_store
 async def test_only_the_owner_may_read_the_files(store: Any, tmp_path: Path):
     opened: Closable = await store.open(tmp_path / "store.db")
     modes = _modes(tmp_path)
@@ -182,7 +182,7 @@ async def test_only_the_owner_may_read_the_files(store: Any, tmp_path: Path):
     assert set(modes.values()) == {0o600}
 
 
-@stores
+@for_each_store
 async def test_stores_default_to_wal_and_full_sync(store: Any, tmp_path: Path):
     for synchronous, expected in (("FULL", 2), ("OFF", 0)):
         options = {} if synchronous == "FULL" else {"synchronous": synchronous}
@@ -461,8 +461,8 @@ async def test_read_only_stores_follow_commits_and_refuse_writes(
         await copy.close()
 
 
-RELEASED = paths.RELEASED / "0.1.0" / "embedded.tar.xz"
-FILES: dict[str, Any] = {
+FIRST_RELEASE_ARCHIVE = paths.RELEASED / "0.1.0" / "embedded.tar.xz"
+STORE_BY_FILE_NAME: dict[str, Any] = {
     "access": AccessFile,
     "coordinator": SqliteCoordinator,
     "ledger": SqliteLedger,
@@ -486,17 +486,17 @@ def layout_of(path: Path) -> list[tuple[Any, ...]]:
     return sorted(definitions, key=str)
 
 
-@pytest.mark.parametrize("name", FILES)
+@pytest.mark.parametrize("name", STORE_BY_FILE_NAME)
 async def test_files_of_first_release_are_upgraded_without_losing_rows(tmp_path: Path, name: str):
     old, new = tmp_path / f"{name}.db", tmp_path / "new.db"
-    with tarfile.open(RELEASED) as archive:
+    with tarfile.open(FIRST_RELEASE_ARCHIVE) as archive:
         released = archive.extractfile(old.name)
         assert released is not None
         old.write_bytes(released.read())
     before = content_of(old)
     assert any(before.values())
-    await (await FILES[name].open(old)).close()
-    await (await FILES[name].open(new)).close()
+    await (await STORE_BY_FILE_NAME[name].open(old)).close()
+    await (await STORE_BY_FILE_NAME[name].open(new)).close()
     after = content_of(old)
     for table, old_rows in before.items():  # new columns come last
         assert [row[: len(old_rows[0])] if old_rows else row for row in after[table]] == old_rows

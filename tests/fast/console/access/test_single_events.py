@@ -15,7 +15,7 @@ from veltrix.web.requests import HttpRequest
 
 NEED_EVENT_FILTER = ("replayNotices", "releaseNotices")
 """Operations that a restricted member may call only when naming an event."""
-BODIES = {
+BODY_BY_OPERATION = {
     "replayNotices": {"statuses": ["dead"]},
     "releaseNotices": {"statuses": ["unknown"]},
     "register": person("Grace"),
@@ -41,7 +41,7 @@ async def problem_code(platform, sign_ins, role, operation, path_params, *events
     object.__setattr__(member, "events", events)
     request = HttpRequest({"method": "GET", "path": "/", "headers": [], "query_string": b""}, receive, {})
     path = operation.path.format_map(path_params)
-    body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
+    body = BODY_BY_OPERATION.get(operation.name, operation.body[0].example or {}) if operation.body else None
     try:
         api = MemberApi(platform.service.app.paths, member, request)
         await api.send(operation.method, path, b"" if body is None else json.dumps(body).encode())

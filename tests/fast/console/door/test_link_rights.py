@@ -16,7 +16,7 @@ from tests.support.console.door_payments import TWENTY_SEATS, payment_of
 DAYS = {"starts_at": "2031-04-04T10:00", "ends_at": "2031-04-04T22:00", "rule": "FREQ=DAILY;COUNT=3"}
 
 
-def ticket(key, **overrides):
+def make_ticket_type(key, **overrides):
     return {"key": key, "pools": ["main"], "price": {"amount_minor": 2500}} | overrides
 
 
@@ -29,7 +29,7 @@ class Cashier(Browser):
         cashier.path = f"/door/{event}/box-office"
         return cashier
 
-    async def offers(self):
+    async def offered_ticket_types(self):
         return re.findall(r'name="n\.(\w+)"', await self.open(f"{self.path}?all=1"))
 
     async def post(self, page, fields):
@@ -64,7 +64,7 @@ async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refun
     async with running_console() as (platform, _, _):
         event, main_cashier = await open_box_office(platform)
         helper = await Cashier.join(platform, event, may_sell=may_sell, may_refund=may_refund)
-        assert bool(await helper.offers()) == bool(await helper.sell("std")) == may_sell
+        assert bool(await helper.offered_ticket_types()) == bool(await helper.sell("std")) == may_sell
         walk_in = await helper.client.post(f"/door/{event}/sales", json={"category": "std", "scan_id": "1"})
         assert (walk_in.json()["result"] == "in") == may_sell
         reservation, _ = await main_cashier.sell("std", action="reserve")
@@ -91,7 +91,11 @@ async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
 
 async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
     """Other tickets are neither sold, released nor refunded."""
-    categories = [ticket("std"), ticket("child"), ticket("clay", addon_to=["std"], pools=["clay"])]
+    categories = [
+        make_ticket_type("std"),
+        make_ticket_type("child"),
+        make_ticket_type("clay", addon_to=["std"], pools=["clay"]),
+    ]
     pools = [{"key": key, "capacity": 9} for key in ("main", "clay")]
     lists = [{"key": "main"}, {"key": "room", "categories": ["clay"]}]
     async with running_console() as (platform, _, _):
@@ -99,7 +103,7 @@ async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
             platform, pools=pools, categories=categories, check_in_lists=lists
         )
         helper = await Cashier.join(platform, event, lists=["room"])
-        assert await helper.offers() == ["std", "clay"]
+        assert await helper.offered_ticket_types() == ["std", "clay"]
         assert not await helper.sell("std")
         sale, code = await main_cashier.sell("std")
         assert not await helper.refund(code)
@@ -111,17 +115,21 @@ async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
 
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_single_day_link_refunds_but_no_longer_sells_after_day_is_cancelled():
-    categories = [ticket("fri", days=["day-1"]), ticket("sat", days=["day-2"]), ticket("all")]
+    categories = [
+        make_ticket_type("fri", days=["day-1"]),
+        make_ticket_type("sat", days=["day-2"]),
+        make_ticket_type("all"),
+    ]
     times = {"starts_at": DAYS["starts_at"], "ends_at": "2031-04-06T22:00", "days": DAYS}
     async with running_console() as (platform, _, _):
         event, main_cashier = await open_box_office(platform, categories=categories, **times)
         helper = await Cashier.join(platform, event, lists=["day-2"])
-        assert await helper.offers() == ["sat", "all"]
+        assert await helper.offered_ticket_types() == ["sat", "all"]
         (_, friday), (_, saturday) = await main_cashier.sell("fri"), await helper.sell("sat")
         (
             await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
         ).raise_for_status()
-        assert await main_cashier.offers() == ["fri", "all"]
+        assert await main_cashier.offered_ticket_types() == ["fri", "all"]
         assert not await main_cashier.sell("fri", "sat")
         door = platform.client(await platform.new_key("door"))
         walk_in = await door.post(f"/v1/events/{event}/walk-ins", json={"category": "sat", "scan_id": "1"})
@@ -136,7 +144,11 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
 
     Version 12 of the business rules also keeps selling ticket types that were taken off sale.
     """
-    categories = [ticket("std"), ticket("dinner"), ticket("presale", closes_at="2020-01-01T00:00:00Z")]
+    categories = [
+        make_ticket_type("std"),
+        make_ticket_type("dinner"),
+        make_ticket_type("presale", closes_at="2020-01-01T00:00:00Z"),
+    ]
     async with running_console(rules_version=rules) as (platform, _, sign_in):
         (event, main_cashier), staff = await open_box_office(platform, categories=categories), await sign_in()
         for key, action, is_sold in (
@@ -150,7 +162,7 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
                 path, data={"csrf": staff.hidden_fields()["csrf"], "row": f"t-{key}", "action": action}
             )
             assert (
-                ("dinner" in await main_cashier.offers())
+                ("dinner" in await main_cashier.offered_ticket_types())
                 == bool(await main_cashier.sell("dinner"))
                 == is_sold
             )
@@ -159,7 +171,7 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
 
 async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
     """Such workshops share a ticket type and differ only in their time slots."""
-    categories = [ticket("std"), ticket("class", addon_to=["std"])]
+    categories = [make_ticket_type("std"), make_ticket_type("class", addon_to=["std"])]
     slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["class"]}
     programme = [{"time": "14:00", "title": key, "slots": slots | {"key": key}} for key in ("fiddle", "harp")]
     times = {"starts_at": DAYS["starts_at"], "ends_at": DAYS["ends_at"]}
@@ -168,7 +180,7 @@ async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
             platform, categories=categories, programme=programme, **times
         )
         helper = await Cashier.join(platform, event, lists=["fiddle"])
-        assert await helper.offers() == ["std", "class"]
+        assert await helper.offered_ticket_types() == ["std", "class"]
         for slot, is_allowed in ("fiddle/1", True), ("harp/1", False):
             sale = {"n.std": "1", "n.class": "1", "slot.class": slot, "action": "at_door"}
             assert await helper.post("", sale) == is_allowed, slot

@@ -21,9 +21,9 @@ from veltrix.domain.events.event import Day
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import describe_days, list_days
 
-COURSE = {"kind": "course", "title": "Clay", "begins": "2031-01-16T18:00", "time_zone": "UTC"}
-HOURS = (10, 18), (17, 19), (24, 18)
-PRICE = {"price": "180", "currency": "EUR", "at_door": "1"}
+COURSE_FORM = {"kind": "course", "title": "Clay", "begins": "2031-01-16T18:00", "time_zone": "UTC"}
+DAYS_AND_START_HOURS = (10, 18), (17, 19), (24, 18)
+PRICE_FIELDS = {"price": "180", "currency": "EUR", "at_door": "1"}
 
 
 def normalize_text(page):
@@ -33,7 +33,7 @@ def normalize_text(page):
 async def create_course(platform, member):
     """Create and open a course of eight Thursdays through the console, and return its id."""
     await member.open("/console/events/new")
-    await member.send(COURSE | PRICE)
+    await member.send(COURSE_FORM | PRICE_FIELDS)
     await member.send(form_of(member.page.text) | {"step": "save"})
     event = member.page.url.path.rpartition("/")[2]
     assert (await platform.organizer.post(f"/v1/events/{event}/open")).is_success
@@ -65,7 +65,7 @@ async def test_days_are_limited_to_60_and_can_be_listed_individually():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         await ada.open("/console/events/new")
-        await ada.send(COURSE | {"ends": "2031-03-06T20:00"})
+        await ada.send(COURSE_FORM | {"ends": "2031-03-06T20:00"})
         await ada.send(form_of(ada.page.text) | {"repeat": "day", "count": "61"})
         assert "up to 60 days" in await ada.send(form_of(ada.page.text) | {"step": "save"})
         await ada.send(form_of(ada.page.text) | {"repeat": "none"})
@@ -164,7 +164,7 @@ async def test_a_conference_is_created_without_days_under_pinned_rules():
     async with running_console(rules_version=10) as (platform, _, sign_in):
         ada = await sign_in()
         await ada.open("/console/events/new")
-        await ada.send(COURSE | {"kind": "conference", "ends": "2031-01-17T19:00"})
+        await ada.send(COURSE_FORM | {"kind": "conference", "ends": "2031-01-17T19:00"})
         assert (await platform.organizer.get("/v1/events")).json()["items"][0]["days"] == []
 
 
@@ -198,7 +198,7 @@ async def test_new_multi_day_event_gets_days_but_overnight_event_does_not(ends, 
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         await ada.open("/console/events/new")
-        await ada.send(COURSE | {"kind": "free", "ends": ends})
+        await ada.send(COURSE_FORM | {"kind": "free", "ends": ends})
         assert len((await platform.organizer.get("/v1/events")).json()["items"][0]["days"]) == count
 
 
@@ -245,7 +245,10 @@ async def test_add_guest_page_of_full_event_warns_and_links_to_capacity():
 
 
 def test_printed_ticket_lists_days_with_differing_hours():
-    days = [Day(f"day-{day}", f"2031-05-{day}T{hour}:00", f"2031-05-{day}T21:00") for day, hour in HOURS]
+    days = [
+        Day(f"day-{day}", f"2031-05-{day}T{hour}:00", f"2031-05-{day}T21:00")
+        for day, hour in DAYS_AND_START_HOURS
+    ]
     listed = list_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC")))
     assert normalize_text(listed) == "18:00 to 21:00 · 10 May, 17 May (19:00 to 21:00), 24 May"
 

@@ -76,7 +76,7 @@ async def test_series_is_listed_once_with_cover_recurrence_and_next_date():
         assert ada.page.headers["content-type"].startswith("image/")
 
 
-def ticket(**fields):
+def stub_ticket_type(**fields):
     """Return a stub ticket type with the fields that the sale status needs."""
     return SimpleNamespace(**{"is_for_people": True, "opens_at": None, "closes_at": None} | fields)
 
@@ -85,7 +85,7 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
     """Extras that do not admit a person are ignored."""
 
     def sale(status="open", windows=(), categories=()):
-        event = SimpleNamespace(status=status, windows=windows, categories=categories or [ticket()])
+        event = SimpleNamespace(status=status, windows=windows, categories=categories or [stub_ticket_type()])
         return sale_of(event, NOW_MS)
 
     assert sale() == ("open", 0)
@@ -93,9 +93,9 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
     planned = [WindowOut(hours_from_now(2), hours_from_now(9))]
     assert sale(windows=planned) == ("planned", NOW_MS + 2 * 3_600_000)
     later = [
-        ticket(opens_at=hours_from_now(5)),
-        ticket(is_for_people=False),
-        ticket(closes_at=hours_from_now(1)),
+        stub_ticket_type(opens_at=hours_from_now(5)),
+        stub_ticket_type(is_for_people=False),
+        stub_ticket_type(closes_at=hours_from_now(1)),
     ]
     assert sale(windows=planned, categories=later) == ("planned", NOW_MS + 5 * 3_600_000)
     assert sale(windows=[WindowOut(opens_at=None, closes_at=hours_from_now(-1))]) == ("over", 0)
@@ -112,6 +112,8 @@ def test_capacity_counts_each_seat_once():
     def occupancy(*categories):
         return occupancy_of(SimpleNamespace(categories=categories), SimpleNamespace(pools=pools))
 
-    assert occupancy(ticket(pools=["all"]), ticket(pools=["all", "vip"])) == (5, 100)
-    assert occupancy(ticket(pools=["all"]), ticket(pools=["vip"])) == (7, 110)
-    assert occupancy(ticket(pools=["all"]), ticket(pools=["dinner"], is_for_people=False)) == (5, 100)
+    assert occupancy(stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["all", "vip"])) == (5, 100)
+    assert occupancy(stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["vip"])) == (7, 110)
+    assert occupancy(
+        stub_ticket_type(pools=["all"]), stub_ticket_type(pools=["dinner"], is_for_people=False)
+    ) == (5, 100)

@@ -14,7 +14,7 @@ from tests.support.messaging.accounts import until
 from tests.support.platform import person
 from veltrix.ports.members import Role
 
-TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guests": "1"}
+MESSAGE_FIELDS = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guests": "1"}
 
 
 async def test_message_is_previewed_scheduled_drafted_and_deleted():
@@ -25,7 +25,7 @@ async def test_message_is_previewed_scheduled_drafted_and_deleted():
         await platform.register(event, person("Bob"))
         member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new?status=confirmed&q=ada")
-        fields = TEXT | {"status": "confirmed", "q": "ada", "when": "before_start"}
+        fields = MESSAGE_FIELDS | {"status": "confirmed", "q": "ada", "when": "before_start"}
         error_page = await member.send(fields | {"before_start.days": "two", "action": "sure"})
         assert member.page.status_code == 422
         assert re.search(r'name="before_start.days" aria-invalid="true"[^>]* value="two"', error_page)
@@ -86,7 +86,7 @@ async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
         await platform.register(event, person("Ada"))
         member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new")
-        page = await member.send(TEXT | {"when": "now", "action": "sure"})
+        page = await member.send(MESSAGE_FIELDS | {"when": "now", "action": "sure"})
         assert ">sending<" in page
         assert 'name="subject.en"' not in page
         assert ">scheduled<" not in await member.open(pages)
@@ -100,7 +100,7 @@ async def test_a_message_to_selected_people_reaches_only_them():
         bob = (await platform.register(event, person("Bob"))).json()["registration"]["id"]
         member = await sign_in()
         assert "<b>Bob</b>" in await member.open(f"/console/events/{event}/messages/new?registrations={bob}")
-        await member.send(TEXT | {"when": "now", "action": "sure"})
+        await member.send(MESSAGE_FIELDS | {"when": "now", "action": "sure"})
         (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert message["to"] == {"registrations": bob}
 
@@ -110,7 +110,10 @@ async def test_a_message_is_shown_formatted_and_can_be_sent_again():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
-        member, fields = await sign_in(), TEXT | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
+        member, fields = (
+            await sign_in(),
+            MESSAGE_FIELDS | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"},
+        )
 
         async def has_started():
             (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]

@@ -17,7 +17,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.jobs.runner import Job
 from veltrix.ports.documents import Document
 
-PRICED = {
+PAID_EVENT = {
     "pools": [{"key": "main", "capacity": 3}],
     "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],
     "payment": {"at_door": True},
@@ -31,7 +31,7 @@ def page_text(text: str) -> str:
 
 async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PRICED)
+        event = await platform.open_event(**PAID_EVENT)
         for name in ("Ada", "Bo"):
             await platform.register(event, person(name))
         ada = await sign_in()
@@ -53,7 +53,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
         return await read(self, response_type, path, **query)
 
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PRICED)
+        event = await platform.open_event(**PAID_EVENT)
         await platform.register(event, person("Ada"))
         ada = await sign_in()
         monkeypatch.setattr(MemberApi, "read", slow_read)
@@ -68,7 +68,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
 
 async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PRICED)
+        event = await platform.open_event(**PAID_EVENT)
         registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
         paid = {"amount_minor": 1000}
         assert (
@@ -81,7 +81,7 @@ async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
         text = await ada.open(f"/console/events/{event}")
         assert "1 refund to send or decide" in text
         assert f'href="/console/events/{event}/people?payment=refund_owed">Show' in text
-        online = await platform.open_event(**PRICED | {"payment": {"online": {}}})
+        online = await platform.open_event(**PAID_EVENT | {"payment": {"online": {}}})
         await platform.organizer.post(f"/v1/events/{online}/close")
         assert 'href="/console/payment-account">Connect' in await ada.open(f"/console/events/{online}")
         planned = await platform.open_event(windows=[{"opens_at": "2031-01-05T19:00:00Z", "closes_at": None}])
@@ -108,7 +108,7 @@ async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered(
 async def test_the_live_view_has_the_numbers_of_the_api():
     """Only the organizer can read the queue length (`in_line`)."""
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PRICED)
+        event = await platform.open_event(**PAID_EVENT)
         await platform.register(event, person("Ada"))
         text = page_text(await (await sign_in()).open(f"/console/events/{event}/live"))
         assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
@@ -194,7 +194,7 @@ async def test_cancelled_event_can_be_archived_and_restored():
 
 async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
     async with running_console() as (platform, _, sign_in):
-        event, other = await platform.open_event(**PRICED), await platform.open_event()
+        event, other = await platform.open_event(**PAID_EVENT), await platform.open_event()
         jobs, since_ms = platform.service.jobs, platform.clock.now_ms() - 600_000
         await jobs.close()
         job = Job("all-dates", {}, "key_1", [])
@@ -226,21 +226,21 @@ async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
 
 async def test_waitlist_figure_counts_people_rather_than_orders():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PRICED, waitlist={"size": 9})
+        event = await platform.open_event(**PAID_EVENT, waitlist={"size": 9})
         await platform.register(event, person("Ada", seats=3))
         await platform.register(event, person("Bo", seats=2))
         assert "Waitlist 2 in 1 order" in page_text(await (await sign_in()).open(f"/console/events/{event}"))
 
 
 async def test_early_bird_sales_count_under_their_regular_ticket_type():
-    regular = PRICED["categories"][0] | {"title": "Regular", "after": "early"}
-    early = PRICED["categories"][0] | {
+    regular = PAID_EVENT["categories"][0] | {"title": "Regular", "after": "early"}
+    early = PAID_EVENT["categories"][0] | {
         "key": "early",
         "title": "Early bird",
         "closes_at": "2031-01-01T00:00:00Z",
     }
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**PRICED | {"categories": [early, regular]})
+        event = await platform.open_event(**PAID_EVENT | {"categories": [early, regular]})
         await platform.register(event, person(category="early"))
         text = page_text(await (await sign_in()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text

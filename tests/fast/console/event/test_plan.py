@@ -25,7 +25,7 @@ from veltrix.ports.members import Role
 from veltrix.schemas.plans import Estimate, MeasurementStatus, PlanOut, prediction_out
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
-SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
+LARGE_EVENT = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 
 async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
@@ -36,7 +36,9 @@ async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
             platform.documents, replace(CALIBRATION, setup=replace(SETUP, connections=400))
         )
         await harness.save(sending_limits={"per_minute": 30})
-        text = await browser.open(f"/console/events/{await platform.open_event(**SEATS)}/plan?people=1000")
+        text = await browser.open(
+            f"/console/events/{await platform.open_event(**LARGE_EVENT)}/plan?people=1000"
+        )
         assert "up to 36 minutes for their e-mail. 600 people may get a waiting page" in text
         assert "Yes, everyone" not in text
 
@@ -54,7 +56,7 @@ async def test_page_shows_verdict_chart_and_suggestions_for_the_operator():
     """Without a queue, the page shows neither a chart nor suggestions."""
     async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
-        event, ada = await platform.open_event(**SEATS), await sign_in()
+        event, ada = await platform.open_event(**LARGE_EVENT), await sign_in()
         path = f"/console/events/{event}/plan"
         assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
         text = await ada.open(f"{path}?people=100,000")
@@ -75,7 +77,7 @@ async def test_page_reports_overload_and_cluster_failover_time(language):
         await save_calibration(
             platform.documents, replace(CALIBRATION, setup=setup, recovery=Recovery(node_s=24.5))
         )
-        event, ada = await platform.open_event(**SEATS), await sign_in()
+        event, ada = await platform.open_event(**LARGE_EVENT), await sign_in()
         text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
         words = texts(language, "console")["plan"]
         assert words["no"].partition("{")[0] in text and words["effects"]["memory"] in text

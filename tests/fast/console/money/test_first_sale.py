@@ -1,6 +1,6 @@
 """Tests of the defaults in the console's invoice setup form, and of the CSV export of payments.
 
-`TAXED` holds the settings of an event whose ticket has a VAT rate.
+`TAXED_EVENT` holds the settings of an event whose ticket has a VAT rate.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.invoices.business import TAXED
+from tests.support.invoices.business import TAXED_EVENT
 
 
 async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
@@ -24,7 +24,7 @@ async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
 async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
     """The console chooses the delimiter by the browser's language. The API ignores the language."""
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(**TAXED), await sign_in()
+        event, owner = await platform.open_event(**TAXED_EVENT), await sign_in()
         headers = {"accept-language": language}
         file = await owner.client.get(
             f"/console/events/{event}/payments/online/file?format=csv", headers=headers
@@ -41,7 +41,7 @@ async def test_invoices_do_not_ask_about_vat_once_tickets_have_a_rate():
     async with running_console() as (platform, _, sign_in):
         owner = await sign_in()
         assert "We charge no VAT" in await owner.open("/console/invoices")
-        await platform.open_event(**TAXED)
+        await platform.open_event(**TAXED_EVENT)
         page = await owner.open("/console/invoices")
         assert "We charge no VAT" not in page and 'name="exempt"' not in page
         await owner.send(

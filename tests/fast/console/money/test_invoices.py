@@ -1,8 +1,8 @@
 """Tests of setting up and issuing invoices and receipts in the organizer console.
 
 Sellers who charge no VAT can issue receipts instead of invoices. The "books" are the monthly accounting
-export. The ticket of the sample event `TAXED` costs €100 plus 19% VAT. `sign_in` returns the test browser of
-a new team member; its `send` submits a form of the open page.
+export. The ticket of the sample event `TAXED_EVENT` costs €100 plus 19% VAT. `sign_in` returns the test
+browser of a new team member; its `send` submits a form of the open page.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from tests.support.console.browsing import running_console
 from tests.support.invoices.business import (
     BANK,
     SELLER,
-    TAXED,
+    TAXED_EVENT,
     books,
     post_payment,
     register_buyer,
@@ -23,14 +23,14 @@ from tests.support.invoices.business import (
 from tests.support.platform import EVENT, local_today, new_idempotency_key, person
 from veltrix.ports.members import Role
 
-BOOKS = "/console/finances/books"
+BOOKS_PAGE = "/console/finances/books"
 
 
 async def test_an_organizer_sets_up_invoices_and_writes_one():
     """The form reports missing details. The invoice then appears on the person's page and in the books."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TAXED)
+        event = await platform.open_event(**TAXED_EVENT)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         owner = await sign_in()
         await owner.open("/console/invoices")
@@ -55,8 +55,8 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         assert "HC27-0001" in text
         assert "Example Engines Ltd" in text
 
-        assert f'href="{BOOKS}"' in await owner.open("/console/invoices")
-        await owner.open(BOOKS)
+        assert f'href="{BOOKS_PAGE}"' in await owner.open("/console/invoices")
+        await owner.open(BOOKS_PAGE)
         for month, taxes in (
             ("2026-05", ()),
             (f"{local_today():%Y-%m}", ("€100.00", "€19.00", "€119.00")),
@@ -65,7 +65,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
             async with asyncio.timeout(20):
                 while not re.search(r'href="(/console/invoices/books/[^"]+)"', text):
                     assert "0 of 0" not in text
-                    text = await owner.open(BOOKS)
+                    text = await owner.open(BOOKS_PAGE)
             assert [amount for amount in ("€100.00", "€19.00", "€119.00") if amount in text] == [*taxes]
 
 
@@ -103,7 +103,7 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         terms = {"payment": {"transfer": BANK}, "pools": [{"key": "main", "capacity": 9}]}
-        event = await platform.open_event(**(TAXED | terms))
+        event = await platform.open_event(**(TAXED_EVENT | terms))
         ids = []
         for name in ("Ada", "Bo"):
             order = (await platform.register(event, person(name, 2) | {"invoice": {}})).json()
@@ -117,7 +117,7 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
         await post_payment(platform, ids[1], 35700)
         await books(platform, f"{local_today():%Y-%m}")
         treasurer = await sign_in()
-        rows = [row for row in (await treasurer.open(BOOKS)).split("<tr>") if "PARTY-" in row]
+        rows = [row for row in (await treasurer.open(BOOKS_PAGE)).split("<tr>") if "PARTY-" in row]
         assert [(ids[0] in row, "€238.00" in row, "address missing" in row) for row in rows] == [
             (True, True, False),
             (False, False, True),
@@ -132,8 +132,8 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
 async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        ticket = TAXED["categories"][0] | {"tax_percent": 0}
-        await platform.open_event(**(TAXED | {"categories": [ticket]}))
+        ticket = TAXED_EVENT["categories"][0] | {"tax_percent": 0}
+        await platform.open_event(**(TAXED_EVENT | {"categories": [ticket]}))
         owner = await sign_in()
         await owner.open("/console/invoices")
         text = await owner.send(SELLER | {"action": "save"})
@@ -141,9 +141,9 @@ async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
         reason = "No VAT under § 19 UStG."
         assert reason in await owner.send(SELLER | {"action": "save", "exempt": reason})
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        draft = (await platform.organizer.post("/v1/events", json=EVENT | TAXED | {"slug": "next"})).json()[
-            "id"
-        ]
+        draft = (
+            await platform.organizer.post("/v1/events", json=EVENT | TAXED_EVENT | {"slug": "next"})
+        ).json()["id"]
         path = f"/console/events/{draft}/opening"
         await owner.open(path)
         answers = {"tax": "none", "returning": "no", "address": "Quay Street 1", "name": "Harbour"}
@@ -161,8 +161,8 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
     for taxes, refused in (({"tax_percent": 19}, True), ({"tax_parts": [food]}, True), ({}, False)):
         async with running_console() as (platform, _, sign_in):
             await platform.wait_for_rules_adoption()
-            ticket = TAXED["categories"][0] | {"tax_percent": 0} | taxes
-            await platform.open_event(**(TAXED | {"categories": [ticket]}))
+            ticket = TAXED_EVENT["categories"][0] | {"tax_percent": 0} | taxes
+            await platform.open_event(**(TAXED_EVENT | {"categories": [ticket]}))
             owner = await sign_in()
             await owner.open("/console/invoices")
             text = await owner.send(SELLER | {"action": "save", "receipts": "1"})
@@ -174,7 +174,7 @@ async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
     """Receipts can still get VAT through the API or a rate that is entered later."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event, owner = await platform.open_event(**TAXED), await sign_in()
+        event, owner = await platform.open_event(**TAXED_EVENT), await sign_in()
         pages = [f"/console/events/{event}/vat"]
         for receipts in (False, True):
             await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
@@ -194,7 +194,7 @@ async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
 async def test_viewer_sees_invoice_details_but_no_forms():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TAXED)
+        event = await platform.open_event(**TAXED_EVENT)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         bob = await sign_in(Role.VIEWER)
         assert "Set up invoices" not in await bob.open("/console/invoices")
@@ -207,7 +207,7 @@ async def test_viewer_sees_invoice_details_but_no_forms():
 async def test_person_page_shows_refund_account_when_money_is_owed():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**(TAXED | {"payment": {"transfer": BANK}}))
+        event = await platform.open_event(**(TAXED_EVENT | {"payment": {"transfer": BANK}}))
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         await post_payment(platform, registration_id, 12000)
         treasurer = await sign_in()
@@ -224,7 +224,7 @@ async def test_an_invoice_with_a_lost_key_is_not_called_expired():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        event, member = await platform.open_event(**TAXED), await sign_in()
+        event, member = await platform.open_event(**TAXED_EVENT), await sign_in()
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         await platform.vault.destroy(

@@ -26,7 +26,7 @@ from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.refunds import (
     BO,
-    STEPS,
+    HALF_REFUND_TERMS,
     buy_online,
     cancel_as_attendee,
     fail_first_refund,
@@ -300,14 +300,14 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
 
 
 async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
-    """The event's cancellation terms (`STEPS`) refund half of the price."""
+    """The event's cancellation terms (`HALF_REFUND_TERMS`) refund half of the price."""
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        event = await platform.open_event(payment={"online": {}}, **STEPS)
+        event = await platform.open_event(payment={"online": {}}, **HALF_REFUND_TERMS)
         registration, link, payment = await buy_online(platform, provider, event)
         page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
 
@@ -625,7 +625,7 @@ async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
         )
         event = await platform.open_event(payment={"online": {}})
         _, link = await create_held_order(platform, event)
-        monkeypatch.setattr(provider, "open", _refused)
+        monkeypatch.setattr(provider, "open", _raise_expired_key)
         paid = await platform.public.post(
             f"/r/{link}/pay", data={"key": new_idempotency_key()}, follow_redirects=True
         )
@@ -640,7 +640,7 @@ async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
         assert "refused the last online payment" not in await owner.open(page)
 
 
-async def _refused(*_):
+async def _raise_expired_key(*_):
     raise Rejected("api_key_expired")
 
 

@@ -8,7 +8,7 @@ from tests.support.console.browsing import running_console
 from tests.support.payments.transfers import TERMS
 from tests.support.platform import person
 
-UNKNOWN = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
+CSV_WITH_UNKNOWN_HEADINGS = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
 
 
 async def upload_statement(browser, event, name, content, action):
@@ -28,7 +28,7 @@ async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
         ada = (await platform.register(event, person("Ada", payment="transfer"))).json()["registration"]
         eve = await sign_in()
         text = await upload_statement(
-            eve, event, "x.csv", UNKNOWN.format(ada["payment"]["reference"]), "check"
+            eve, event, "x.csv", CSV_WITH_UNKNOWN_HEADINGS.format(ada["payment"]["reference"]), "check"
         )
         assert "What do the columns mean?" in text
         assert "2026-05-04" in text

@@ -13,7 +13,7 @@ from tests.support.messaging.harness import message_harness
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import person, running_platform
 
-PAID = {
+PAID_EVENT = {
     "categories": [{"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}}],
     "payment": {"transfer": {"account_holder": "Acme", "iban": "DE02120300000000202051"}},
 }
@@ -38,7 +38,7 @@ async def add_person(platform, member, event, fields):
 async def test_added_person_is_confirmed_without_payment_deadline(fields, due_minor, expected):
     """The default is to pay later. Orders that are free or paid elsewhere show no zero amounts."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID), await sign_in()
+        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         assert 'value="pay_later" checked' in await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, fields)
         assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
@@ -50,7 +50,7 @@ async def test_added_person_is_confirmed_without_payment_deadline(fields, due_mi
 async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
     """Veltrix cannot refund such money."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID), await sign_in()
+        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         await member.open(f"/console/events/{event}/add")
         await add_person(platform, member, event, {"arrangement": arrangement})
         question = await member.client.post(
@@ -61,9 +61,12 @@ async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
 
 async def test_an_order_with_an_amount_due_is_not_called_free():
     """A change to a dearer ticket costs the difference."""
-    categories = [*PAID["categories"], {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}}]
+    categories = [
+        *PAID_EVENT["categories"],
+        {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}},
+    ]
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID | {"categories": categories}), await sign_in()
+        event, member = await platform.open_event(**PAID_EVENT | {"categories": categories}), await sign_in()
         await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, {"arrangement": "free"})
         body = {"seat": registration["seats"][0]["number"], "category": "vip"}
@@ -75,7 +78,7 @@ async def test_an_order_with_an_amount_due_is_not_called_free():
 async def test_only_organizers_make_an_arrangement():
     """A buyer cannot declare a ticket free."""
     async with running_platform() as platform:
-        path = f"/v1/events/{await platform.open_event(**PAID)}/registrations"
+        path = f"/v1/events/{await platform.open_event(**PAID_EVENT)}/registrations"
         refused = await platform.public.post(path, json=person(arrangement="free"))
         assert refused.json()["type"].endswith("organizers_only")
         accepted = await platform.organizer.post(path, json=person(arrangement="free"))
@@ -85,7 +88,7 @@ async def test_only_organizers_make_an_arrangement():
 async def test_arrangements_are_unavailable_under_rules_version_10():
     """Version 10 of the business rules predates arrangements, so the order is held until it is paid."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID), await sign_in()
+        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         path = f"/v1/events/{event}/registrations"
         refused = await platform.organizer.post(path, json=person(arrangement="free"))
         assert "until the upgrade" in refused.json()["errors"][0]["fault"]
@@ -103,7 +106,7 @@ async def mails_after_adding(harness, **fields):
 
 
 async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
-    async with message_harness(**PAID) as harness:
+    async with message_harness(**PAID_EVENT) as harness:
         order, (mail,) = await mails_after_adding(harness, paid=True)
         payment = order["registration"]["payment"]
         assert (payment["paid_minor"], payment["due_minor"]) == (5000, 0)
@@ -115,7 +118,7 @@ async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
 
 
 async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
-    async with message_harness(**PAID | {"payment": {"online": {}}}) as harness:
+    async with message_harness(**PAID_EVENT | {"payment": {"online": {}}}) as harness:
         await harness.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         order, (mail,) = await mails_after_adding(harness, arrangement="pay_later")
         assert (order["registration"]["status"], order["registration"]["hold_deadline"]) == (
@@ -127,7 +130,7 @@ async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
 
 async def test_a_guest_can_be_added_without_a_mail():
     """The console sends `mail: false` if the box is not ticked."""
-    async with message_harness(**PAID) as harness:
+    async with message_harness(**PAID_EVENT) as harness:
         _, mails = await mails_after_adding(harness, paid=True, mail=False)
         assert mails == []
 
@@ -135,7 +138,7 @@ async def test_a_guest_can_be_added_without_a_mail():
 async def test_paid_flag_requires_an_organizer_and_a_free_seat():
     """A guest who has paid does not join the waitlist."""
     async with running_platform() as platform:
-        path = f"/v1/events/{await platform.open_event(**PAID)}/registrations"
+        path = f"/v1/events/{await platform.open_event(**PAID_EVENT)}/registrations"
         for fields in ({"paid": True}, {"mail": False}):
             refused = await platform.public.post(path, json=person(**fields))
             assert refused.json()["type"].endswith("organizers_only")
@@ -152,7 +155,7 @@ async def test_paid_flag_requires_an_organizer_and_a_free_seat():
 async def test_a_guest_who_has_paid_another_price_owes_nothing():
     """The entered amount becomes the ticket's price, but only with the arrangement "paid"."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID), await sign_in()
+        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         for arrangement, sums in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
             assert 'name="price"' in await member.open(f"/console/events/{event}/add")
             fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
@@ -164,7 +167,7 @@ async def create_course_with_first_day_cancelled(platform, categories):
     """Create a four-day course and cancel one day, which lowers the prorated price from €50 to €37.50."""
     days = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=DAILY;COUNT=4"}
     times = {"days": days, "starts_at": days["starts_at"], "ends_at": "2031-10-07T22:00"}
-    event = await platform.open_event(**PAID | times | {"categories": categories, "prorated": True})
+    event = await platform.open_event(**PAID_EVENT | times | {"categories": categories, "prorated": True})
     await platform.organizer.post(f"/v1/events/{event}/days/day-1/cancel", json={"refund": True})
     await asyncio.sleep(0.01)
     return event
@@ -174,7 +177,7 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
     """Another day is cancelled while the dialog is open."""
     async with running_console() as (platform, _, sign_in):
         event, member = (
-            await create_course_with_first_day_cancelled(platform, PAID["categories"]),
+            await create_course_with_first_day_cancelled(platform, PAID_EVENT["categories"]),
             await sign_in(),
         )
         page = await member.open(f"/console/events/{event}/add")
@@ -188,7 +191,7 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
 
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
     async with running_console() as (platform, _, sign_in):
-        categories = [*PAID["categories"], {"key": "opening", "days": ["day-1"]}]
+        categories = [*PAID_EVENT["categories"], {"key": "opening", "days": ["day-1"]}]
         event, member = await create_course_with_first_day_cancelled(platform, categories), await sign_in()
         assert 'value="opening"' not in await member.open(f"/console/events/{event}/add")
         order = await add_person(platform, member, event, {})

@@ -18,7 +18,7 @@ from tests.support.site.ticket_form import blank_form, details
 from veltrix.events.copies import copy_request_body
 
 MOTIVATION_FORM = {"form": {"questions": [{"key": "why", "label": "Why join?"}]}}
-APPROVAL = {"needs_approval": True, **MOTIVATION_FORM, **TERMS}
+APPROVAL_EVENT = {"needs_approval": True, **MOTIVATION_FORM, **TERMS}
 
 
 async def submit_applications(platform, event, *names):
@@ -43,7 +43,7 @@ async def run_previewed_job(platform, member):
 
 async def test_application_form_asks_for_no_payment_and_explains_next_steps():
     async with running_platform() as platform:
-        event = await platform.open_event(**APPROVAL)
+        event = await platform.open_event(**APPROVAL_EVENT)
         assert "By approval" in (await platform.public.get(f"/e/{event}")).text
         form = await details(platform, event)
         assert ">Send application</button>" in form
@@ -63,7 +63,7 @@ async def test_application_form_asks_for_no_payment_and_explains_next_steps():
 async def test_a_full_event_with_a_waitlist_still_takes_applications():
     """Applicants join the waitlist only when they are approved."""
     async with running_platform() as platform:
-        event = await platform.open_event(**APPROVAL)
+        event = await platform.open_event(**APPROVAL_EVENT)
         await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
         fields = await blank_form(platform, event) | {
             "name": "Ada",
@@ -77,7 +77,7 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
 async def test_the_organizer_reads_answers_and_approves():
     """The `approve` field holds the application's id and version, so an outdated version is not approved."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL), await sign_in()
+        event, member = await platform.open_event(**APPROVAL_EVENT), await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")
         assert "1 application to answer" in await member.open(f"/console/events/{event}")
         assert "Ada likes boats" in await member.open(f"/console/events/{event}/guests")
@@ -97,7 +97,7 @@ async def test_the_organizer_reads_answers_and_approves():
 async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected):
     """Without a waitlist, the page offers no approval."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL, waitlist=waitlist), await sign_in()
+        event, member = await platform.open_event(**APPROVAL_EVENT, waitlist=waitlist), await sign_in()
         await submit_applications(platform, event, "Ada")
         await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
         page = await member.open(f"/console/events/{event}/guests")
@@ -107,7 +107,7 @@ async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected)
 
 async def test_decline_note_is_shown_to_applicant_exported_and_erased():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL), await sign_in()
+        event, member = await platform.open_event(**APPROVAL_EVENT), await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")
         registration_id = ada["registration"]["id"]
         assert "needs your answer" in await member.open(f"/console/events/{event}/people/{registration_id}")
@@ -152,7 +152,7 @@ async def test_approving_all_fills_seats_and_waitlist_in_order():
 
 async def test_applicants_do_not_count_towards_ticket_or_payment_totals():
     async with running_platform() as platform:
-        event = await platform.open_event(**APPROVAL)
+        event = await platform.open_event(**APPROVAL_EVENT)
         before = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["tickets"]
         ada, _ = await submit_applications(platform, event, "Ada", "Bob")
         await platform.public.post(f"/v1/registrations/{ada['link']}/cancel")
@@ -194,7 +194,7 @@ async def test_an_event_with_approval_cannot_be_repeated():
 async def test_approved_applicant_cannot_change_names_or_address():
     """Answers can still be changed, and the organizer can correct the rest."""
     async with running_console() as (platform, _, _):
-        event, body = await platform.open_event(**APPROVAL), person("Ada", seats=2)
+        event, body = await platform.open_event(**APPROVAL_EVENT), person("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Bob"}
         ada = (await platform.register(event, body)).json()
         link_path, registration_id = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
@@ -221,7 +221,7 @@ async def test_approved_applicant_cannot_change_names_or_address():
 
 async def test_pages_show_approved_withdrawn_and_unanswered_applications():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL), await sign_in()
+        event, member = await platform.open_event(**APPROVAL_EVENT), await sign_in()
         ada, bob, _ = await submit_applications(platform, event, "Ada", "Bob", "Cy")
         await platform.organizer.post(f"/v1/registrations/{ada['registration']['id']}/approve", json={})
         await platform.public.post(f"/v1/registrations/{bob['link']}/cancel")
@@ -238,7 +238,7 @@ async def test_an_application_form_offers_an_invoice_without_a_payment_heading()
     """There is nothing to pay yet."""
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        form = await details(platform, await platform.open_event(**APPROVAL))
+        form = await details(platform, await platform.open_event(**APPROVAL_EVENT))
         assert ('name="invoice"' in form, "paying-title" in form) == (True, False)
 
 

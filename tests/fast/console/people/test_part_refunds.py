@@ -13,7 +13,7 @@ from tests.support.console.jobs import figures
 from tests.support.platform import new_idempotency_key, person
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
-REFUND = {"action": "paid", "refund": "1", "amount": "50"}
+REFUND_FORM = {"action": "paid", "refund": "1", "amount": "50"}
 
 
 async def create_paid_order(platform, member):
@@ -44,10 +44,14 @@ async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         api_path, console_path = await create_paid_order(platform, member)
-        confirmation = (await member.client.post(console_path, data=member.hidden_fields() | REFUND)).text
+        confirmation = (
+            await member.client.post(console_path, data=member.hidden_fields() | REFUND_FORM)
+        ).text
         radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', confirmation)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
-        await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, console_path)
+        await member.send(
+            REFUND_FORM | {"cost_less": "1", "refund_for": seat, "amount": amount}, console_path
+        )
         registration = (await platform.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
         assert registration["payment"]["due_minor"] == 0
@@ -73,7 +77,7 @@ async def test_more_than_was_paid_is_refused_at_the_field():
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         _, console_path = await create_paid_order(platform, member)
-        text = await member.send(REFUND | {"amount": "500"}, console_path)
+        text = await member.send(REFUND_FORM | {"amount": "500"}, console_path)
         assert not member.confirmation
         assert re.search(r'aria-invalid="true"[^>]* value="500"', text)
         assert "at most €268" in text
@@ -83,7 +87,7 @@ async def test_overview_revenue_deducts_refunds():
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         _, console_path = await create_paid_order(platform, member)
-        await member.send(REFUND | {"cost_less": "1", "refund_for": "1"}, console_path)
+        await member.send(REFUND_FORM | {"cost_less": "1", "refund_for": "1"}, console_path)
         # €268 paid, less the €50 refund.
         assert figures(await member.open(console_path.partition("/people")[0]))["Revenue"] == "€218"
 

@@ -15,7 +15,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures, wait_for_job_page
-from tests.support.invoices.business import SELLER, TAXED, post_payment
+from tests.support.invoices.business import SELLER, TAXED_EVENT, post_payment
 from tests.support.platform import local_today, person
 from tests.support.registrations.history import record_mail_notices
 from veltrix.console.common.sessions import Profile, SignIns
@@ -613,7 +613,7 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        event = await platform.open_event(**TAXED)
+        event = await platform.open_event(**TAXED_EVENT)
         registration = (await platform.register(event, person("Ada") | {"invoice": {}})).json()[
             "registration"
         ]
@@ -629,7 +629,7 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
 
 async def test_cancel_confirmation_shows_amount_paid():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**TAXED)
+        event = await platform.open_event(**TAXED_EVENT)
         registration = (await platform.register(event, person("Ada"))).json()["registration"]
         await post_payment(platform, registration["id"], 11900)
         owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"

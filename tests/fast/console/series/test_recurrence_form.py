@@ -24,13 +24,13 @@ from veltrix.schemas.recurrence import DAYS, Recurrence
 from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.texts import texts
 
-WORDS = texts("en", "console")["series"]
-FIRST = "2031-03-18T19:00"
+SERIES_LABELS = texts("en", "console")["series"]
+FIRST_START = "2031-03-18T19:00"
 
 
-def plan_of(fields, recurrence):
+def preview_recurrence(fields, recurrence):
     """Return the form's result: `dates` as (start, is ticked) pairs, and `body` for the API request."""
-    return plan_recurrence(fields, recurrence, ZONE, NOW, WORDS, timedelta())
+    return plan_recurrence(fields, recurrence, ZONE, NOW, SERIES_LABELS, timedelta())
 
 
 @pytest.mark.parametrize(
@@ -55,9 +55,9 @@ def plan_of(fields, recurrence):
 )
 def test_each_repeat_option_gives_expected_dates_by_count_or_end_date(first, fields, expected):
     recurrence = Recurrence(f"{first}T19:00")
-    assert fields["repeat"] in choice_labels(recurrence, ZONE, WORDS, "en")
+    assert fields["repeat"] in choice_labels(recurrence, ZONE, SERIES_LABELS, "en")
     for end in ({"end": "count", "count": "3"}, {"end": "until", "until": expected[-10:]}):
-        assert [start[:10] for start, _ in plan_of(fields | end, recurrence).dates] == [
+        assert [start[:10] for start, _ in preview_recurrence(fields | end, recurrence).dates] == [
             first,
             *expected.split(),
         ]
@@ -74,13 +74,15 @@ def test_form_round_trips_through_recurrence_rule(seed):
             "count": str(count),
             "day_numbers": "3, 17",
         }
-        repeat = rng.choice([name for name in choice_labels(recurrence, ZONE, WORDS, "en") if name != "none"])
+        repeat = rng.choice(
+            [name for name in choice_labels(recurrence, ZONE, SERIES_LABELS, "en") if name != "none"]
+        )
         fields |= {"repeat": repeat, "every": rng.choice("135")}
         restored = fields_of(recurrence._replace(rule=rule_of(fields, recurrence, ZONE)), ZONE)
         # "kept" is the fallback option for a rule that the form cannot express.
         assert restored["repeat"] != "kept"
-        assert plan_of(restored, recurrence).dates == plan_of(fields, recurrence).dates
-        assert len(plan_of(fields, recurrence).dates) == count, (recurrence, fields)
+        assert preview_recurrence(restored, recurrence).dates == preview_recurrence(fields, recurrence).dates
+        assert len(preview_recurrence(fields, recurrence).dates) == count, (recurrence, fields)
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -94,8 +96,10 @@ def test_saving_an_unchanged_form_changes_nothing(seed):
         without = (extra_dates[0][:10], random_start(rng), "2029-01-01", "2040-12-24")
         recurrence = Recurrence(first, rule, extra_dates, without)
         fields = fields_of(recurrence, ZONE)
-        listed = plan_of(fields, recurrence).dates
-        saved = plan_of(fields | {f"on.{start}": "1" * ticked for start, ticked in listed}, recurrence)
+        listed = preview_recurrence(fields, recurrence).dates
+        saved = preview_recurrence(
+            fields | {f"on.{start}": "1" * ticked for start, ticked in listed}, recurrence
+        )
         assert saved.body == {"rule": rule, "dates": list(extra_dates), "without": list(without)}
         stored = read_recurrence(recurrence, ZONE, stored_exceptions=without)
         assert [start for start, ticked in listed if ticked] == starts_of(stored)
@@ -104,8 +108,10 @@ def test_saving_an_unchanged_form_changes_nothing(seed):
 def test_a_change_keeps_what_the_form_does_not_show():
     """The week start (WKST) is kept, and the other date on an excluded day stays excluded."""
     rule = "FREQ=WEEKLY;WKST=SU;INTERVAL=2;BYDAY=TU,SU;COUNT="
-    recurrence = Recurrence(FIRST, f"{rule}4", ("2031-04-01T10:00",), ("2031-04-01",))
-    body = plan_of(fields_of(recurrence, ZONE) | {"count": "5", "on.2031-04-01T10:00": "1"}, recurrence).body
+    recurrence = Recurrence(FIRST_START, f"{rule}4", ("2031-04-01T10:00",), ("2031-04-01",))
+    body = preview_recurrence(
+        fields_of(recurrence, ZONE) | {"count": "5", "on.2031-04-01T10:00": "1"}, recurrence
+    ).body
     assert (body["rule"], body["without"]) == (f"{rule}5", ["2031-04-01T19:00"])
 
 
@@ -113,7 +119,7 @@ async def test_an_unticked_first_date_is_not_sold():
     """A series without any date is refused."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
-        event = await platform.open_event(starts_at=FIRST, ends_at="2031-03-18T21:00")
+        event = await platform.open_event(starts_at=FIRST_START, ends_at="2031-03-18T21:00")
         path, form = f"/console/events/{event}/repeat", {"repeat": "day", "end": "count", "count": "2"}
         await ada.open(path)
         await ada.send(form)

@@ -26,12 +26,12 @@ from tests.support.series.series import create_weekly_series, dates, wait_for_se
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
-DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
+FIRST_DATE_TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
 
 async def open_pottery_event(platform, **changes):
     """Open an event on a Tuesday in 2031, and return its id."""
-    return await platform.open_event(slug="pottery", title="Pottery", **DAY, **changes)
+    return await platform.open_event(slug="pottery", title="Pottery", **FIRST_DATE_TIMES, **changes)
 
 
 def tick_all_dates(browser):
@@ -373,7 +373,7 @@ async def test_all_drafts_of_a_series_open_at_once():
     """The settings entered when opening the first date apply to all dates."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
-        response = await platform.organizer.post("/v1/events", json=PAID | DAY)
+        response = await platform.organizer.post("/v1/events", json=PAID | FIRST_DATE_TIMES)
         event = response.json()["id"]
         await ada.open(f"/console/events/{event}/repeat")
         page = await ada.send(form_defaults(ada) | {"count": "4"})
@@ -416,7 +416,7 @@ async def test_all_drafts_of_a_series_open_at_once():
 async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
-        event = (await platform.organizer.post("/v1/events", json=PAID | DAY)).json()["id"]
+        event = (await platform.organizer.post("/v1/events", json=PAID | FIRST_DATE_TIMES)).json()["id"]
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -603,7 +603,7 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
 async def test_pass_is_not_called_on_sale_while_all_dates_are_drafts():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
-        draft = DAY | {
+        draft = FIRST_DATE_TIMES | {
             "slug": "go",
             "title": "Go",
             "time_zone": "UTC",

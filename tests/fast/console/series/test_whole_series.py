@@ -17,12 +17,12 @@ from tests.support.series.series import create_weekly_series, dates, wait_for_se
 from veltrix.ports.members import Role
 from veltrix.series.updates import SeriesUpdates
 
-DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
+FIRST_DATE_TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
 
 async def create_pottery_series(platform, **changes):
     """Create a series of four dates, and return its id and their event ids."""
-    event = await platform.open_event(title="Töpfern & Tee", **DAY, **changes)
+    event = await platform.open_event(title="Töpfern & Tee", **FIRST_DATE_TIMES, **changes)
     series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=4")
     return series, [date["event"] for date in await dates(platform, series)]
 
@@ -190,7 +190,12 @@ async def test_a_new_course_has_one_price_and_asks_for_its_days():
     async with running_console() as (_, _, sign_in):
         ada = await sign_in()
         assert "Price for the whole course" not in await ada.open("/console/events/new")
-        course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}
+        course = {
+            "kind": "course",
+            "title": "Clay",
+            "begins": FIRST_DATE_TIMES["starts_at"],
+            "time_zone": "UTC",
+        }
         # `look` previews the form without saving.
         assert "Price for the whole course" in await ada.send(course | {"look": "1"})
         page = await ada.send(course | {"price": "18", "currency": "EUR", "at_door": "1"})

@@ -3,7 +3,7 @@
 from tests.support.console.browsing import running_console
 from veltrix.console.setup.copies import next_times
 
-PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-03-01T08:00:00Z"})
+MESSAGE_SCHEDULES = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-03-01T08:00:00Z"})
 
 
 async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
@@ -26,7 +26,7 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
         )
         texts = {"en": {"subject": "Soon", "text": "See you"}}
         # The first message has no schedule, so it is not copied.
-        for send_options in ({}, *({"send": schedule} for schedule in PLANNED)):
+        for send_options in ({}, *({"send": schedule} for schedule in MESSAGE_SCHEDULES)):
             response = await platform.organizer.post(
                 f"/v1/events/{event}/messages", json={"texts": texts} | send_options
             )

@@ -18,7 +18,7 @@ from veltrix.console.setup.event_presets import KINDS, kept_translations
 from veltrix.console.setup.new_event import event_of, from_earlier_form, times_of
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
-FIELDS = {
+NEW_EVENT_FORM = {
     "kind": "talk",
     "title": "Müller's Dev Days",
     "begins": "2031-06-10T09:00",
@@ -35,7 +35,7 @@ async def test_event_is_created_as_draft_and_opened_in_console():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         await ada.open("/console/events/new")
-        await ada.send(FIELDS)
+        await ada.send(NEW_EVENT_FORM)
         assert ada.page.url.query == b"done=created"
         event = ada.page.url.path.rpartition("/")[2]
         await ada.send({"action": "open"})
@@ -60,7 +60,7 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
         ada, page = await sign_in(), f"/console/events/new?lang={language}"
         for price in ("", "120"):
             await ada.open(page)
-            await ada.send(FIELDS | {"kind": kind, "seats": "", "price": price}, page)
+            await ada.send(NEW_EVENT_FORM | {"kind": kind, "seats": "", "price": price}, page)
             event = ada.page.url.path.split("/")[3]
             assert ada.page.url.path.endswith("/days/plan") == (kind == "course")
             opened = await platform.organizer.post(f"/v1/events/{event}/open")
@@ -79,9 +79,9 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
 def test_the_early_price_ends_two_months_before():
     """An event that starts sooner gets no early price."""
     for begins, keys in (("2031-06-10T09:00", ["early", "regular"]), ("2027-02-20T09:00", ["regular"])):
-        created = event_of(FIELDS | {"kind": "conference", "begins": begins, "ends": ""}, NOW)
+        created = event_of(NEW_EVENT_FORM | {"kind": "conference", "begins": begins, "ends": ""}, NOW)
         assert [ticket_type["key"] for ticket_type in created["categories"]][: len(keys)] == keys
-    early, regular, *_ = event_of(FIELDS | {"kind": "conference"}, NOW)["categories"]
+    early, regular, *_ = event_of(NEW_EVENT_FORM | {"kind": "conference"}, NOW)["categories"]
     assert early["closes_at"] == "2031-04-11T00:00:00+02:00"
     # The early price is about 20% lower, and the regular ticket goes on sale after it.
     assert (early["price"]["amount_minor"], regular["after"]) == (15900, "early")
@@ -114,7 +114,7 @@ async def test_second_event_with_same_title_gets_numbered_slug():
         ada = await sign_in()
         for _ in range(2):
             await ada.open("/console/events/new")
-            await ada.send(FIELDS)
+            await ada.send(NEW_EVENT_FORM)
         slugs = [event["slug"] for event in (await platform.organizer.get("/v1/events")).json()["items"]]
         assert sorted(slugs) == ["muellers-dev-days", "muellers-dev-days-2"]
 
@@ -132,13 +132,13 @@ async def test_mistakes_are_shown_at_their_fields(language):
             ("ends", "2031-06-09T08:00", words["ends_before"]),
             ("seats", "many", None),
         ):
-            text = await ada.send(FIELDS | {field: value}, page)
+            text = await ada.send(NEW_EVENT_FORM | {field: value}, page)
             assert ada.page.status_code == 422
             (invalid_field,) = re.findall(r'<input id="(\w+)"[^>]*aria-invalid="true"', text)
             assert invalid_field == field
             assert f'value="{value}"' in text
             assert error_message is None or f">{error_message}<" in text
-        assert words["needs_pay"] in await ada.send(FIELDS | {"at_door": ""}, page)
+        assert words["needs_pay"] in await ada.send(NEW_EVENT_FORM | {"at_door": ""}, page)
 
 
 async def test_prices_are_read_in_the_language_of_the_page():
@@ -146,7 +146,7 @@ async def test_prices_are_read_in_the_language_of_the_page():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         await ada.open("/console/events/new")
-        text = await ada.send(FIELDS | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
+        text = await ada.send(NEW_EVENT_FORM | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
         error_messages = dict(re.findall(r'<p class="error" id="([\w.]+)-error">\s*([^<]+?)\s*<', text))
         assert error_messages == {
             "price": "This can mean two amounts: write 1250 for £1,250.00, or 1.25 for £1.25.",
@@ -154,11 +154,11 @@ async def test_prices_are_read_in_the_language_of_the_page():
         }
         assert 'value="1.250"' in text
         assert '<option value="GBP" selected>' in text
-        await ada.send(FIELDS | {"currency": "GBP", "price": "£1,250"})
+        await ada.send(NEW_EVENT_FORM | {"currency": "GBP", "price": "£1,250"})
         assert ada.page.url.query == b"done=created"
         assert '<option value="GBP" selected>' in await ada.open("/console/events/new")
         await ada.open("/console/events/new?lang=de")
-        await ada.send(FIELDS | {"currency": "EUR", "price": "1.250"}, "/console/events/new?lang=de")
+        await ada.send(NEW_EVENT_FORM | {"currency": "EUR", "price": "1.250"}, "/console/events/new?lang=de")
         created = (await platform.organizer.get("/v1/events")).json()["items"]
         assert [event["categories"][0]["price"] for event in created] == [
             {"amount_minor": 125000, "currency": currency} for currency in ("GBP", "EUR")
@@ -201,7 +201,7 @@ async def test_editing_a_default_text_drops_its_default_translations():
         ada = await sign_in()
         await ada.open("/console/events/new")
         languages = {"language.en": "1", "language.de": "1"}
-        await ada.send(FIELDS | languages | {"kind": "conference", "price": "199", "at_door": "1"})
+        await ada.send(NEW_EVENT_FORM | languages | {"kind": "conference", "price": "199", "at_door": "1"})
         path = ada.page.url.path
         await ada.open(f"{path}/settings/details")
         await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
@@ -227,7 +227,7 @@ async def test_the_next_event_has_the_vat_and_payment_of_the_last():
         ada = await sign_in()
         defaults = form_of(await ada.open("/console/events/new"))
         await ada.send(
-            defaults | {"kind": "other", "title": "Next", "begins": FIELDS["begins"], "price": "9"}
+            defaults | {"kind": "other", "title": "Next", "begins": NEW_EVENT_FORM["begins"], "price": "9"}
         )
         created = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert (created["categories"][0]["tax_percent"], created["payment"]["at_door"]) == (5.5, True)
@@ -239,6 +239,6 @@ async def test_a_new_event_begins_with_the_languages_that_the_organizer_chose():
         await platform.organizer.put("/v1/branding", json={"languages": ["fr", "en"]})
         ada = await sign_in()
         await ada.open("/console/events/new")
-        await ada.send(FIELDS)
+        await ada.send(NEW_EVENT_FORM)
         created = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
         assert created["languages"] == ["en", "fr"]

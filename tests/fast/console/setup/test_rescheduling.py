@@ -1,23 +1,23 @@
 """Rescheduling an event, a whole series, or a row of time slots in the console.
 
-The sample events run on 4 October 2031 from 19:00 to 22:00. `VISITS` has a row of six half-hour slots, of
-which "visit/2" starts at 19:30. `send` submits a form and accepts its confirmation dialog (the field `sure`).
-`settle` lets background jobs finish.
+The sample events run on 4 October 2031 from 19:00 to 22:00. `EVENT_WITH_SLOTS` has a row of six half-hour
+slots, of which "visit/2" starts at 19:30. `send` submits a form and accepts its confirmation dialog (the
+field `sure`). `settle` lets background jobs finish.
 """
 
 import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
-from tests.support.rescheduling import VISITS, EventClient, open_event_client, settle
+from tests.support.rescheduling import EVENT_WITH_SLOTS, EventClient, open_event_client, settle
 from tests.support.slots import DAY_TICKETS, EVENING
 
-LATER = {"begins": "2031-10-04T20:00", "ends": "2031-10-04T23:00"}
+ONE_HOUR_LATER = {"begins": "2031-10-04T20:00", "ends": "2031-10-04T23:00"}
 FESTIVAL = {"starts_at": "2031-06-06T12:00", "ends_at": "2031-06-08T18:00"}
-NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}
+CLOCK_CHANGE_NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}
 
 
-async def first_response(browser, path, **fields):
+async def submit_without_confirming(browser, path, **fields):
     """Submit a form and return the next page, without confirming."""
     await browser.open(path)
     return (await browser.client.post(path, data=browser.hidden_fields() | fields)).text
@@ -26,17 +26,19 @@ async def first_response(browser, path, **fields):
 async def test_confirmation_lists_everything_that_moves_with_the_event():
     """Nothing changes until it is confirmed. Invalid times are refused before the confirmation."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, VISITS), await sign_in()
+        event_client, browser = await open_event_client(platform, EVENT_WITH_SLOTS), await sign_in()
         await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
         await event_client.call("POST", "/doors")
         path = f"{event_client.console}/settings/time"
-        page = await first_response(browser, path, begins="2020-10-04T20:00", ends="2020-10-04T23:00")
+        page = await submit_without_confirming(
+            browser, path, begins="2020-10-04T20:00", ends="2020-10-04T23:00"
+        )
         assert 'name="sure"' not in page and "aria-invalid" in page
-        page = await first_response(browser, path, **LATER)
+        page = await submit_without_confirming(browser, path, **ONE_HOUR_LATER)
         for line in "6 time slots move", "1 booking gets", "1 helper link", "1 reminder", "1 calendar":
             assert line in page
         assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T19:30"
-        await browser.send(LATER)
+        await browser.send(ONE_HOUR_LATER)
         assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T20:30"
 
 
@@ -70,19 +72,19 @@ async def test_time_can_still_be_changed_under_rules_version_12():
         event_client, browser = await open_event_client(platform), await sign_in()
         await event_client.buy()
         await browser.open(f"{event_client.console}/settings/time")
-        await browser.send(LATER)
-        assert (await event_client.call("GET"))["starts_at"] == LATER["begins"]
+        await browser.send(ONE_HOUR_LATER)
+        assert (await event_client.call("GET"))["starts_at"] == ONE_HOUR_LATER["begins"]
 
 
 async def test_slots_follow_on_all_dates_of_a_series():
     """A later start moves the slots. Adding earlier slots afterwards does not move the existing ones."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, VISITS), await sign_in()
+        event_client, browser = await open_event_client(platform, EVENT_WITH_SLOTS), await sign_in()
         body = {"event": event_client.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         row = {"title": "Visit", "time": "19:00", "until": "23:30", "minutes": "30", "capacity": "4"}
         await settle()
-        for page, fields, count in ("settings/time", LATER, 6), ("slots/rows/visit/edit", row, 9):
+        for page, fields, count in ("settings/time", ONE_HOUR_LATER, 6), ("slots/rows/visit/edit", row, 9):
             await browser.open(f"/console/events/{series}/{page}")
             await browser.send(fields)
             await settle()
@@ -101,7 +103,7 @@ async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choi
         wall_clock.move_to("2031-10-17T10:00")
         await settle()
         browser = await sign_in()
-        page = await first_response(browser, event_client.console, action="cancel")
+        page = await submit_without_confirming(browser, event_client.console, action="cancel")
         assert "Refund unused tickets: €20" in page and "1 checked-in ticket: €40" in page
         await browser.send({"action": "cancel", "return_money": choice})
         await settle()
@@ -119,7 +121,7 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
         browser, times = await sign_in(), {"begins": "2031-11-01T19:00", "ends": "2031-11-01T22:00"}
         assert "Reschedule" not in await browser.open(event_client.console)
         for path, fields in ("", {"action": "cancel"}), ("/settings/time", times):
-            page = await first_response(browser, event_client.console + path, **fields)
+            page = await submit_without_confirming(browser, event_client.console + path, **fields)
             assert 'name="sure"' not in page and 'role="alert"' in page
 
 
@@ -128,8 +130,8 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
     [
         (FESTIVAL, "2", "2031-06-07T00:00", "2031-06-07T08:00", 8),
         (DAY_TICKETS, "day-2", "2031-04-05T00:00", "2031-04-05T08:00", 8),
-        (NIGHT, "1", "2031-10-25T22:00", "2031-10-26T06:00", 9),
-        (NIGHT, "1", "2031-10-26T06:00", "2031-10-26T08:00", 2),
+        (CLOCK_CHANGE_NIGHT, "1", "2031-10-25T22:00", "2031-10-26T06:00", 9),
+        (CLOCK_CHANGE_NIGHT, "1", "2031-10-26T06:00", "2031-10-26T08:00", 2),
         (EVENING, "1", "2031-10-05T00:00", "2031-10-05T02:00", 2),
     ],
 )
@@ -139,7 +141,9 @@ async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day,
         event_client, browser = await open_event_client(platform, EVENING | times), await sign_in()
         fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
         fields |= {"day": day, "time": first[11:], "until": last[11:]}
-        preview = await first_response(browser, f"{event_client.console}/slots/new", **fields, preview="1")
+        preview = await submit_without_confirming(
+            browser, f"{event_client.console}/slots/new", **fields, preview="1"
+        )
         assert f"{last[11:]} · {count} " in preview and not await event_client.slot_starts()
         await browser.send(fields)
         slots = (await event_client.call("GET", "/slots"))["items"]
@@ -150,7 +154,7 @@ async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day,
 
 async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not():
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, VISITS), await sign_in()
+        event_client, browser = await open_event_client(platform, EVENT_WITH_SLOTS), await sign_in()
         await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
         for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
             await browser.open(f"{event_client.console}/slots/rows/visit/edit")

@@ -13,7 +13,7 @@ from tests.support.series.series import create_weekly_series, dates, wait_for_se
 from tests.support.site.ticket_form import details, fetch_html
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-DINNER = {
+DINNER_EVENT = {
     "title": "Dinner",
     "description": "Three courses",
     "venue": "Town hall",
@@ -22,7 +22,7 @@ DINNER = {
         "questions": [{"key": "meal", "label": "Meal", "kind": "choice", "choices": {"default": "Fish"}}]
     },
 }
-GERMAN = {
+GERMAN_TRANSLATIONS = {
     "Dinner": "Abendessen",
     "Three courses": "Drei Gänge",
     "Town hall": "Rathaus",
@@ -49,16 +49,20 @@ async def translate(member, event, translations, concurrent_change=None):
 async def test_translations_reach_visitors_and_can_be_removed():
     """Translating the venue does not relocate the event, so it triggers no mail and no refund offer."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**DINNER), await sign_in()
+        event, member = await platform.open_event(**DINNER_EVENT), await sign_in()
         assert (await platform.register(event, person())).is_success
         notices = await notices_of(platform)
         for is_translated in True, False:
-            await translate(member, event, GERMAN if is_translated else dict.fromkeys(GERMAN, ""))
+            await translate(
+                member,
+                event,
+                GERMAN_TRANSLATIONS if is_translated else dict.fromkeys(GERMAN_TRANSLATIONS, ""),
+            )
             # Fetch the event page, and the checkout form for one `std` ticket.
             pages = await fetch_html(platform, f"/e/{event}?lang=de") + await details(
                 platform, event, "n.std=1&lang=de"
             )
-            assert {text in pages for text in GERMAN.values()} == {is_translated}
+            assert {text in pages for text in GERMAN_TRANSLATIONS.values()} == {is_translated}
             assert ("Translations" in await member.open(f"/console/events/{event}/settings")) == is_translated
         assert await notices_of(platform) == notices
         assert not (await platform.organizer.get(f"/v1/events/{event}")).json()["full_refund_until"]
@@ -66,9 +70,11 @@ async def test_translations_reach_visitors_and_can_be_removed():
 
 async def test_translating_a_series_translates_its_occurrences():
     async with running_console() as (platform, _, sign_in):
-        first = await platform.open_event(**DINNER, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
+        first = await platform.open_event(
+            **DINNER_EVENT, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00"
+        )
         series = await create_weekly_series(platform, event=first)
-        await translate(await sign_in(), series, GERMAN)
+        await translate(await sign_in(), series, GERMAN_TRANSLATIONS)
         await wait_for_series(platform, series)
         assert "Rathaus" in await fetch_html(
             platform, f"/e/{(await dates(platform, series))[-1]['event']}?lang=de"
@@ -77,16 +83,18 @@ async def test_translating_a_series_translates_its_occurrences():
 
 async def test_concurrently_changed_original_prevents_saving_and_keeps_other_input():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**DINNER)
+        event = await platform.open_event(**DINNER_EVENT)
         change = platform.organizer.patch(f"/v1/events/{event}", json={"title": "Lunch"})
-        typed = form_of(await translate(await sign_in(), event, GERMAN, change)).values()
+        typed = form_of(await translate(await sign_in(), event, GERMAN_TRANSLATIONS, change)).values()
         assert "Rathaus" in typed
         assert "Abendessen" not in typed
         assert "Rathaus" not in await fetch_html(platform, f"/e/{event}?lang=de")
 
 
-@pytest.mark.parametrize("original", GERMAN)
+@pytest.mark.parametrize("original", GERMAN_TRANSLATIONS)
 async def test_overlong_translation_is_marked_at_its_field(original):
     async with running_console() as (platform, _, sign_in):
-        page = await translate(await sign_in(), await platform.open_event(**DINNER), {original: "x" * 20_001})
+        page = await translate(
+            await sign_in(), await platform.open_event(**DINNER_EVENT), {original: "x" * 20_001}
+        )
         assert page.count('aria-invalid="true"') == 1

@@ -26,8 +26,8 @@ from veltrix.domain import limits
 from veltrix.domain.seats.hall import parse_hall
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-ONE_TICKET = {"categories": [{"key": "std"}]}
-ROWS = {"rows": "A-C", "seats": "6", "aisles": "3"}
+ONE_TICKET_TYPE = {"categories": [{"key": "std"}]}
+ROWS_FORM = {"rows": "A-C", "seats": "6", "aisles": "3"}
 
 
 class Theatre:
@@ -63,12 +63,12 @@ class Theatre:
 async def running_theatre(*, draft=False):
     async with running_console() as (platform, _, sign_in):
         event = (
-            (await platform.organizer.post("/v1/events", json=EVENT | ONE_TICKET)).json()["id"]
+            (await platform.organizer.post("/v1/events", json=EVENT | ONE_TICKET_TYPE)).json()["id"]
             if draft
-            else await platform.open_event(**ONE_TICKET)
+            else await platform.open_event(**ONE_TICKET_TYPE)
         )
         theatre = Theatre(platform, await sign_in(), event)
-        assert "Seating plan · 18" in await theatre.submit("seating/rows", ROWS)
+        assert "Seating plan · 18" in await theatre.submit("seating/rows", ROWS_FORM)
         yield theatre
 
 
@@ -126,8 +126,8 @@ async def test_rejected_plan_edits_name_the_row_keep_the_input_and_change_nothin
         page = await theatre.submit("seating/text", {"hall": "A: 1-6\nQ: 1-4 4"})
         assert "row q" in page.lower()
         assert "Q: 1-4 4</textarea>" in page
-        assert "row c" in (await theatre.submit("seating/rows", ROWS | {"rows": "C-D"})).lower()
-        assert 'id="seats-error"' in await theatre.submit("seating/rows", ROWS | {"seats": "99999"})
+        assert "row c" in (await theatre.submit("seating/rows", ROWS_FORM | {"rows": "C-D"})).lower()
+        assert 'id="seats-error"' in await theatre.submit("seating/rows", ROWS_FORM | {"seats": "99999"})
         for page in (
             await theatre.edit("remove", "B"),
             await theatre.edit("block", "B: 2"),
@@ -198,14 +198,16 @@ async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_a
         await theatre.set_price_area("A: 1-2 5-6; B: 2-3", "Wheelchair", "wheelchair")
         assert "A: 1w 2c 3 _ 4 5c 6w\nB: 1 2c 3w" in (await theatre.event())["hall"]
         for rows in ("C", "?"):
-            page = await theatre.submit("seating/rows", ROWS | {"rows": rows})
+            page = await theatre.submit("seating/rows", ROWS_FORM | {"rows": rows})
             assert ('id="rows-error"' in page, "in line" in page) == (True, False)
-        assert 'id="section-error"' in await theatre.submit("seating/rows", ROWS | {"section": "x" * 200})
+        assert 'id="section-error"' in await theatre.submit(
+            "seating/rows", ROWS_FORM | {"section": "x" * 200}
+        )
 
 
 async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
     async with running_theatre() as theatre:
-        await theatre.submit("seating/rows", ROWS | {"section": "Gallery"})
+        await theatre.submit("seating/rows", ROWS_FORM | {"section": "Gallery"})
         platform, guest = theatre.platform, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
         order = f"people/{(await platform.register(theatre.id, guest)).json()['registration']['id']}"
         for text, count in (("b/", 1), ("B/2", 1), ("B/3", 0), ("2/", 0), ("Gallery/B/", 0)):

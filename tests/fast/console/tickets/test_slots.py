@@ -22,7 +22,13 @@ from tests.support.slots import EVENING, EXAM, MUSEUM, visit
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 # Two rows of 18 ten-minute appointments. A ticket can book each row once.
-TALKS = {"kind": "only", "titles": "Maths, Room 12\nArt", "minutes": "10", "capacity": "1", "once": "1"}
+APPOINTMENTS_FORM = {
+    "kind": "only",
+    "titles": "Maths, Room 12\nArt",
+    "minutes": "10",
+    "capacity": "1",
+    "once": "1",
+}
 
 
 def normalize_text(page):
@@ -50,7 +56,7 @@ async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
     async with running_console() as (platform, _, sign_in):
         ada, event = await sign_in(), await platform.open_event(**EVENING)
         base = f"/console/events/{event}/slots"
-        page = await submit(ada, f"{base}/new", TALKS)
+        page = await submit(ada, f"{base}/new", APPOINTMENTS_FORM)
         assert "Room 12" in page and "0 of 18" in page
         order_response = await place_order(
             platform, event, "n.std=1", "Bo", {"s0.t.maths": "maths/1", "s0.t.art": "art/2"}
@@ -86,7 +92,7 @@ async def test_people_booked_with_a_cancelled_host_can_still_be_messaged():
     async with running_console() as (platform, _, sign_in):
         ada, event = await sign_in(), await platform.open_event(**EVENING)
         base = f"/console/events/{event}"
-        await submit(ada, f"{base}/slots/new", TALKS)
+        await submit(ada, f"{base}/slots/new", APPOINTMENTS_FORM)
         for name, row, number in ("Bo", "art", 1), ("Cy", "maths", 1), ("Di", "maths", 2):
             await place_order(platform, event, "n.std=1", name, {f"s0.t.{row}": f"{row}/{number}"})
         for path in "art/cancel", "maths/cancel?slot=maths/1":

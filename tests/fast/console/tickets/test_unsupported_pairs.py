@@ -11,11 +11,11 @@ from tests.support.console.forms import form_of
 from tests.support.slots import DAY_TICKETS
 
 HALL = {"hall": "A: 1-2"}
-PLAIN = {"pools": DAY_TICKETS["pools"], "categories": [{"key": "std"}]}
+PLAIN_EVENT = {"pools": DAY_TICKETS["pools"], "categories": [{"key": "std"}]}
 SLOTS = {"key": "show", "minutes": 60, "count": 2, "capacity": 2, "categories": ["std"]}
-SHOWINGS = PLAIN | {"programme": [{"time": "19:00", "title": "Show", "slots": SLOTS}]}
+EVENT_WITH_SLOTS = PLAIN_EVENT | {"programme": [{"time": "19:00", "title": "Show", "slots": SLOTS}]}
 ONE_DAY_TICKET = DAY_TICKETS | {"categories": [{"key": "fri", "days": ["day-1"]}, {"key": "all"}]}
-NEW_SLOTS = {
+NEW_SLOTS_FORM = {
     "kind": "entry",
     "titles": "Show",
     "time": "19:00",
@@ -34,8 +34,8 @@ async def submit(member, event, page, fields):
     ("body", "page", "fields"),
     [
         (DAY_TICKETS, "seating/text", HALL),
-        (SHOWINGS, "seating/text", HALL),
-        (PLAIN | HALL, "slots/new", NEW_SLOTS),
+        (EVENT_WITH_SLOTS, "seating/text", HALL),
+        (PLAIN_EVENT | HALL, "slots/new", NEW_SLOTS_FORM),
         (ONE_DAY_TICKET | HALL, "tickets?edit=t-all", {"t1.day.day-1": "", "t1.day.day-2": "1"}),
     ],
 )
@@ -48,7 +48,7 @@ async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, 
         assert (await platform.organizer.get(f"/v1/events/{event}")).json() == before
 
 
-@pytest.mark.parametrize("body", [DAY_TICKETS, SHOWINGS])
+@pytest.mark.parametrize("body", [DAY_TICKETS, EVENT_WITH_SLOTS])
 async def test_the_api_accepts_a_pair_with_a_warning_and_the_console_can_still_edit_it(body):
     """Only the organizer sees the warning."""
     async with running_console() as (platform, _, sign_in):

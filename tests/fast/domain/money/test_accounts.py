@@ -17,7 +17,7 @@ from msgspec import UNSET
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import TRANSFER
 from tests.support.domain.partition import dummy_payload, under_rules
-from tests.support.domain.refunds import STEPS, paid_conference
+from tests.support.domain.refunds import REFUND_STEPS, paid_conference
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
 from veltrix.domain.commands import Actor
@@ -38,7 +38,7 @@ class RandomWalk:
     def __init__(self, seed, rules):
         self.random, self.partition, self.journal = Random(seed), under_rules(rules), JournalSums()
         terms = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
-        steps = self.random.choice([STEPS, ()])
+        steps = self.random.choice([REFUND_STEPS, ()])
         self.events = [
             paid_conference(
                 self.partition, slug=slug, payment=terms, refund_steps=steps, seats=500, places=500
@@ -51,12 +51,12 @@ class RandomWalk:
         self.old_payments = set()  # old rules did not record who had paid for a transferred ticket
 
     @property
-    def is_current(self):
+    def uses_newest_rules(self):
         return self.partition.state.rules_version == NEWEST_RULES
 
     def send(self, registration, command, actor=Actor.ORGANIZER):
         """Submit a command in the format of the active rules version, and return whether it was accepted."""
-        command = command if self.is_current else for_old_rules(command)
+        command = command if self.uses_newest_rules else for_old_rules(command)
         holder = registration.holder if actor is Actor.REGISTRANT else None
         judgement = self.partition.submit(command, registration.event, actor=actor, holder=holder)
         self.record_facts(judgement)
@@ -66,7 +66,7 @@ class RandomWalk:
         for fact in judgement.facts:
             if fact.registration is not None and fact.registration.seats:
                 self.journal.add(self.partition.event(fact.event), fact)
-                if not self.is_current:
+                if not self.uses_newest_rules:
                     self.old_payments.update(
                         payment.id for payment in self.journal.accounts[fact.registration.id].payments
                     )
@@ -86,7 +86,7 @@ class RandomWalk:
             return
         registration = self.partition.registration(self.random.choice(self.ids[-4:]))
         actions = [self.pay, self.pay, self.change, self.change, self.change, self.refund, self.send_refund]
-        self.random.choice([*actions, self.rebook] if self.is_current else actions)(registration)
+        self.random.choice([*actions, self.rebook] if self.uses_newest_rules else actions)(registration)
 
     def sums(self, registration):
         return statement_of(
@@ -123,7 +123,7 @@ class RandomWalk:
         )
         before = self.totals()
         self.send(registration, command, random.choice([Actor.ORGANIZER, Actor.REGISTRANT]))
-        assert command is not transfer or not self.is_current or self.totals() == before, (
+        assert command is not transfer or not self.uses_newest_rules or self.totals() == before, (
             "a transfer changes no sum"
         )
 

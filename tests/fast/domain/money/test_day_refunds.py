@@ -12,7 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
-from tests.support.domain.partition import category, dummy_payload, event_spec, text, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, text, under_rules
 from tests.support.domain.refunds import statement
 from veltrix.domain.commands import (
     Actor,
@@ -35,16 +35,18 @@ from veltrix.domain.outcomes import Refusal
 DAYS = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in range(1, 6)]
 PRICES = {"free": 0, "std": 9_000, "full": 10_000, "best": 20_001}
 # The check-in lists of days 4 and 5 admit only these ticket types, so `std` covers days 1 to 3.
-ALL_DAYS = ("free", "full", "best", "workshop")
+TYPES_VALID_ON_ALL_DAYS = ("free", "full", "best", "workshop")
 SPEC = event_spec(
     50,
     categories=(
-        *(category(key, price_minor=price) for key, price in PRICES.items()),
-        category("workshop", price_minor=500, addon_to=tuple(PRICES)),
+        *(make_ticket_type(key, price_minor=price) for key, price in PRICES.items()),
+        make_ticket_type("workshop", price_minor=500, addon_to=tuple(PRICES)),
     ),
     payment=PaymentTerms(at_door=True),
     refund_steps=(RefundStep(hours=1, percent=50),),
-    check_in_lists=tuple(CheckInList(day.key, text(day.key), categories=ALL_DAYS) for day in DAYS[3:]),
+    check_in_lists=tuple(
+        CheckInList(day.key, text(day.key), categories=TYPES_VALID_ON_ALL_DAYS) for day in DAYS[3:]
+    ),
 ).with_days(DAYS)
 TICKETS, INDEX = st.sampled_from(list(PRICES)), st.integers(0, 2)
 ACTORS = st.sampled_from([Actor.ORGANIZER, Actor.REGISTRANT])
@@ -100,19 +102,19 @@ def run_steps(tickets, steps, job_after):
     return prices, sums
 
 
-DAY_4, TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Actor.ORGANIZER)
+CANCEL_DAY_4, CHANGE_TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Actor.ORGANIZER)
 
 
 @settings(max_examples=100, deadline=None)
 @given(st.lists(TICKETS, min_size=1, max_size=3), st.lists(STEPS, max_size=5), st.sets(st.integers(0, 3)))
-@example(["std"], [DAY_4, TO_FULL], set())
-@example(["free"], [DAY_4, TO_FULL], set())
-@example(["full"], [DAY_4, ("add", "full")], set())
-@example(["std"], [DAY_4, ("workshop", 0)], set())
-@example(["full", "std"], [DAY_4, ("move", 1, "full", Actor.REGISTRANT)], set())
-@example(["full", "full"], [DAY_4, ("cancel", 0, Actor.ORGANIZER)], set())
+@example(["std"], [CANCEL_DAY_4, CHANGE_TO_FULL], set())
+@example(["free"], [CANCEL_DAY_4, CHANGE_TO_FULL], set())
+@example(["full"], [CANCEL_DAY_4, ("add", "full")], set())
+@example(["std"], [CANCEL_DAY_4, ("workshop", 0)], set())
+@example(["full", "std"], [CANCEL_DAY_4, ("move", 1, "full", Actor.REGISTRANT)], set())
+@example(["full", "full"], [CANCEL_DAY_4, ("cancel", 0, Actor.ORGANIZER)], set())
 def test_timing_of_the_refund_job_changes_no_amount(tickets, steps, job_after):
-    steps = [DAY_4, *steps] if DAY_4 not in steps else steps
+    steps = [CANCEL_DAY_4, *steps] if CANCEL_DAY_4 not in steps else steps
     assert run_steps(tickets, steps, job_after) == run_steps(tickets, steps, range(len(steps)))
 
 
@@ -141,8 +143,10 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
 def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
     """A `full` ticket costs 10,000 cents for five days, so each cancelled day deducts 2,000."""
     for old in PRICES:
-        assert run_steps([old], [DAY_4, TO_FULL], {0})[0] == [("full", 8_000)]
-        assert run_steps([old], [DAY_4, TO_FULL, ("cancel_day", "day-2")], {0})[0] == [("full", 6_000)]
+        assert run_steps([old], [CANCEL_DAY_4, CHANGE_TO_FULL], {0})[0] == [("full", 8_000)]
+        assert run_steps([old], [CANCEL_DAY_4, CHANGE_TO_FULL, ("cancel_day", "day-2")], {0})[0] == [
+            ("full", 6_000)
+        ]
 
 
 @given(first=TICKETS, second=TICKETS, adds=st.booleans())
@@ -182,7 +186,10 @@ def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days
 def test_a_declined_application_for_a_cancelled_day_is_not_approved():
     """The applicant would otherwise be charged for a day that does not take place."""
     partition = under_rules()
-    tickets = (*SPEC.categories, replace(category("second", price_minor=3_000), valid_days=("day-2",)))
+    tickets = (
+        *SPEC.categories,
+        replace(make_ticket_type("second", price_minor=3_000), valid_days=("day-2",)),
+    )
     event = partition.create(replace(SPEC, needs_approval=True, categories=tickets))
     order = partition.registration(partition.registered(event, "second"))
     partition.submit(Decline(order.id, order.person), event)

@@ -23,7 +23,14 @@ from hypothesis import strategies as st
 from msgspec import UNSET
 
 from tests.support.domain.conference import TRANSFER, submit_as_buyer
-from tests.support.domain.partition import Partition, category, dummy_payload, event_spec, text, under_rules
+from tests.support.domain.partition import (
+    Partition,
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    text,
+    under_rules,
+)
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands, limits
@@ -86,9 +93,9 @@ def partition() -> Partition:
 @pytest.fixture
 def event(partition: Partition) -> str:
     """A conference for 149 euros, with a dinner of which the food has another tax rate."""
-    dinner = category("dinner", price_minor=4_500, addon_to=(), tax_bp=1_900, tax_parts=(FOOD,))
-    std = category("std", price_minor=14_900, tax_bp=1_900)
-    vip = category("vip", price_minor=30_000, tax_bp=1_900)
+    dinner = make_ticket_type("dinner", price_minor=4_500, addon_to=(), tax_bp=1_900, tax_parts=(FOOD,))
+    std = make_ticket_type("std", price_minor=14_900, tax_bp=1_900)
+    vip = make_ticket_type("vip", price_minor=30_000, tax_bp=1_900)
     return partition.create(
         event_spec(categories=(std, vip, dinner), payment=PaymentTerms(at_door=True, transfer=TRANSFER))
     )
@@ -144,7 +151,7 @@ def test_net_and_tax_add_up_to_the_gross_price(lines: list[InvoiceLine]):
     st.integers(0, 10**7),
 )
 def test_tax_parts_never_exceed_the_discounted_ticket_price(parts: list[int], rest: int, price_minor: int):
-    ticket_type = category(
+    ticket_type = make_ticket_type(
         "std",
         price_minor=sum(parts) + rest,
         tax_parts=tuple(TaxPart(text("part"), part_minor, rate_bp=700) for part_minor in parts),
@@ -211,7 +218,7 @@ def test_remainder_is_labelled_kept_only_after_the_organizer_decides(partition, 
 def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_worth_minor: int):
     """`worth_minor` is the value that a donation receipt says the donor received."""
     partition = under_rules(version)
-    gala = category("std", price_minor=25_000, worth_minor=8_000)
+    gala = make_ticket_type("std", price_minor=25_000, worth_minor=8_000)
     event = partition.create(event_spec(categories=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 50_000)
@@ -226,7 +233,9 @@ def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_
 def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     """Rules 8 mistook ticket 1000 for one of another occurrence. A change under newer rules fixes that."""
     partition = under_rules(version)
-    spec = event_spec(categories=(category("std", price_minor=14_900),), payment=PaymentTerms(at_door=True))
+    spec = event_spec(
+        categories=(make_ticket_type("std", price_minor=14_900),), payment=PaymentTerms(at_door=True)
+    )
     event = partition.create(spec)
     partition.state_of(event).next_seat = 1_000
     registration = partition.registration(partition.registered(event, "std"))
@@ -311,7 +320,7 @@ def test_expired_hold_cancels_the_invoice_and_late_payment_issues_a_new_one(part
 
 
 def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(partition: Partition):
-    std = category("std", price_minor=14_900, tax_bp=1_900)
+    std = make_ticket_type("std", price_minor=14_900, tax_bp=1_900)
     spec = event_spec(
         categories=(std,), pools=(PoolSpec("main", capacity=1),), payment=PaymentTerms(transfer=TRANSFER)
     )
@@ -539,7 +548,7 @@ def test_invoice_requested_at_checkout_is_issued_with_the_registration(
 def test_waitlisted_order_is_invoiced_when_it_is_promoted(partition: Partition):
     event = partition.create(
         event_spec(
-            categories=(category("std", price_minor=14_900),),
+            categories=(make_ticket_type("std", price_minor=14_900),),
             capacity=1,
             waitlist=Waitlist(5),
             payment=PaymentTerms(at_door=True, transfer=TRANSFER),
@@ -564,7 +573,7 @@ def test_receipt_is_issued_only_after_full_payment(partition: Partition, event: 
 
 
 def test_online_order_is_invoiced_only_after_payment(partition: Partition):
-    prices = (category("std", price_minor=14_900),)
+    prices = (make_ticket_type("std", price_minor=14_900),)
     event = partition.create(event_spec(categories=prices, payment=PaymentTerms(online=OnlinePayment())))
     registration = register_with_invoice(partition, event, "std", method=PaymentMethod.ONLINE)
     assert (registration.status, registration.invoices) == (RegistrationStatus.HELD, UNSET)
@@ -636,7 +645,7 @@ def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method
         partition = under_rules(version)
         event = partition.create(
             event_spec(
-                categories=(category("std", price_minor=14_900, tax_bp=1_900),),
+                categories=(make_ticket_type("std", price_minor=14_900, tax_bp=1_900),),
                 payment=PaymentTerms(at_door=True, transfer=TRANSFER),
             )
         )

@@ -11,7 +11,7 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import check_account
 from tests.support.domain.conference import TRANSFER, registration_after
-from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
@@ -23,7 +23,7 @@ from veltrix.domain.statement import payable_minor, statement_of
 
 # A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "7" * 32)
-CHECKOUT = "pay_" + "1" * 32
+ONLINE_PAYMENT_ID = "pay_" + "1" * 32
 
 
 class Purchase:
@@ -32,7 +32,10 @@ class Purchase:
     def __init__(self, *categories, invoice=False, method=PaymentMethod.TRANSFER):
         self.partition, self.categories = under_rules(), categories
         terms = {
-            "categories": (category("std", price_minor=4_000), category("vip", price_minor=7_000)),
+            "categories": (
+                make_ticket_type("std", price_minor=4_000),
+                make_ticket_type("vip", price_minor=7_000),
+            ),
             "payment": PaymentTerms(transfer=TRANSFER, online=OnlinePayment()),
             "seats_per_registration": 4,
         }
@@ -162,16 +165,16 @@ def test_an_invoiced_ticket_stays_on_its_order_when_a_cancelled_occurrence_is_re
 def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
     """The payment provider reports the payment only after the ticket transfer."""
     purchase = Purchase("std", "vip", invoice=True, method=PaymentMethod.ONLINE)
-    purchase.submit(commands.OpenPayment(purchase.id, CHECKOUT))
+    purchase.submit(commands.OpenPayment(purchase.id, ONLINE_PAYMENT_ID))
     received = purchase.transfer(2)
     purchase.submit(
         commands.RecordPayment(
             purchase.id,
             "ada",
             amount_minor=11_000,
-            reference=CHECKOUT,
+            reference=ONLINE_PAYMENT_ID,
             source=MoneySource.PROVIDER,
-            question=CHECKOUT,
+            question=ONLINE_PAYMENT_ID,
         )
     )
     assert purchase.charges(received) == [(purchase.order, 7_000)]

@@ -30,8 +30,8 @@ from veltrix.domain.orders.registration import (
 )
 
 EVENT = "evt_" + "0" * 32
-OTHER = "evt_" + "1" * 32
-NUMBERS = st.integers(1, 2**31)
+OTHER_EVENT = "evt_" + "1" * 32
+TICKET_NUMBERS = st.integers(1, 2**31)
 
 
 def reference(number: int, event: str = EVENT) -> str:
@@ -56,7 +56,7 @@ def reference(number: int, event: str = EVENT) -> str:
     )
 
 
-@given(NUMBERS)
+@given(TICKET_NUMBERS)
 @example(23**5 - 1)
 @example(23**5)
 def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(number):
@@ -65,7 +65,7 @@ def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(numbe
     assert len(code.replace("-", "")) <= 12
     for typed in (code, code.lower(), code.replace("-", ""), f" {code.replace('-', ' – ')} "):
         assert read_payment_reference(typed, EVENT) == number
-    assert read_payment_reference(code, OTHER) is None
+    assert read_payment_reference(code, OTHER_EVENT) is None
 
 
 @given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
@@ -98,7 +98,7 @@ def test_references_stay_the_same():
     assert reference(17) == "4J7KJ-J3JPF"
 
 
-@given(NUMBERS, st.data())
+@given(TICKET_NUMBERS, st.data())
 def test_wrong_or_swapped_character_is_detected(number, data):
     right = reference(number).replace("-", "")
     index = data.draw(st.integers(0, len(right) - 1))
@@ -117,9 +117,12 @@ def test_arbitrary_text_is_not_read_as_a_reference(text):
 
 def test_references_are_found_in_remittance_text_despite_noise_and_breaks():
     first, second = reference(17), reference(23**5 + 4)
-    text = f"SVWZ+Conference {first[:3]} {first[3:].lower()}, and {second}Ada Lovelace {reference(5, OTHER)}"
+    text = (
+        f"SVWZ+Conference {first[:3]} {first[3:].lower()}, and {second}Ada Lovelace "
+        f"{reference(5, OTHER_EVENT)}"
+    )
     assert find_payment_references(text, EVENT) == [17, 23**5 + 4]
-    assert find_payment_references(text, OTHER) == [5]
+    assert find_payment_references(text, OTHER_EVENT) == [5]
 
 
 def test_transfer_qr_payload_follows_epc069_and_is_empty_above_the_maximum_amount():

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import NOW_MS, dummy_payload, event_spec, make_ticket_type, under_rules
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, ChosenAddOn, OpenEvent, Register
 from veltrix.domain.events.event import (
@@ -33,9 +33,9 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.outcomes import Refusal
 
-EARLY = category("early", "main", "early", price_minor=1500)
-REGULAR = category("std", price_minor=2000, after="early")
-STEPS = event_spec(
+EARLY = make_ticket_type("early", "main", "early", price_minor=1500)
+REGULAR = make_ticket_type("std", price_minor=2000, after="early")
+EVENT_WITH_PRICE_STEPS = event_spec(
     pools=(PoolSpec("main", capacity=50), PoolSpec("early", capacity=1)), categories=(EARLY, REGULAR)
 )
 
@@ -67,19 +67,21 @@ def place_order(partition, event, tickets, shown_minor, code=None):
 )
 def test_party_overflows_into_the_next_price_step_only_if_that_is_on_sale(early, regular, free, expected):
     """A full venue causes no overflow, and cyclic steps must terminate."""
-    spec = replace(STEPS, categories=(replace(EARLY, **early), replace(REGULAR, **regular)))
+    spec = replace(EVENT_WITH_PRICE_STEPS, categories=(replace(EARLY, **early), replace(REGULAR, **regular)))
     assert ticket_types_across_steps(spec, ["early"] * 3, NOW_MS, free) == expected.split()
 
 
 def test_only_the_first_successor_of_a_ticket_type_is_its_price_step():
-    spec = replace(STEPS, categories=(EARLY, REGULAR, category("student", after="early")))
+    spec = replace(
+        EVENT_WITH_PRICE_STEPS, categories=(EARLY, REGULAR, make_ticket_type("student", after="early"))
+    )
     assert [first_step(spec, key) for key in ("std", "student")] == ["early", "student"]
 
 
 def test_sold_out_price_step_refuses_instead_of_waitlisting():
     """The slower of two buyers is refused, so that the page can ask again."""
     partition = under_rules()
-    event = partition.create(replace(STEPS, waitlist=Waitlist(5)))
+    event = partition.create(replace(EVENT_WITH_PRICE_STEPS, waitlist=Waitlist(5)))
     decisions = [place_order(partition, event, [TicketChoice("early")], 1500).decision for _ in range(2)]
     assert [decision.refusal for decision in decisions] == [None, Refusal.PRICE_REFUSED]
 
@@ -93,11 +95,11 @@ def random_spec(rng):
         pools=tuple(PoolSpec(*size) for size in sizes.items()),
         categories=(
             replace(EARLY, window=Window(opens_ms=None, closes_ms=NOW_MS + rng.randrange(1, 9) * 1000)),
-            category("mid", "main", "mid", price_minor=1799, after="early"),
+            make_ticket_type("mid", "main", "mid", price_minor=1799, after="early"),
             replace(REGULAR, after="mid", minimum_minor=rng.choice([None, 1000])),
-            category("own", price_minor=rng.choice([0, 2500]), minimum_minor=0),
+            make_ticket_type("own", price_minor=rng.choice([0, 2500]), minimum_minor=0),
             # `addon_to=()` declares an add-on for any ticket type.
-            category("eat", "eat", price_minor=333, addon_to=()),
+            make_ticket_type("eat", "eat", price_minor=333, addon_to=()),
         ),
         # With `locks=False`, tickets can also be bought without the code.
         access_codes=(AccessCode("code", "", rng.choice([None, 1, 3, 7]), keys, discount, locks=False),),
@@ -127,7 +129,9 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
         ]
         quoted = quote(spec, wanted, partition.now_ms, state.free_seats(), applied)
         tickets = [
-            TicketChoice(key, ticket.addons, None if spec.category(key).minimum_minor is None else ticket[2])
+            TicketChoice(
+                key, ticket.addons, None if spec.ticket_type(key).minimum_minor is None else ticket[2]
+            )
             for key, ticket in zip(quoted.seats, wanted, strict=True)
         ]
         code_hash = applied and code.hash

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
 from veltrix.domain.commands import Actor, AddTicket, Cancel, Move, RecordPayment, Transfer
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, RefundStep
 from veltrix.domain.events.terms import QuantityDiscount
@@ -16,9 +16,9 @@ from veltrix.domain.money.pricing import TicketChoice, marginal_prices, quote
 from veltrix.domain.statement import if_cancelled, statement_of
 
 PRICES = {"kid": 10000, "teen": 15000, "adult": 3333, "baby": 0}
-SIBLINGS = QuantityDiscount(min_tickets=2, percent=20, categories=("kid", "teen"))
-GROUP = QuantityDiscount(min_tickets=3, percent=10, all_tickets=True)
-BUYER = {"actor": Actor.REGISTRANT, "holder": 1}
+SIBLING_DISCOUNT = QuantityDiscount(min_tickets=2, percent=20, categories=("kid", "teen"))
+GROUP_DISCOUNT = QuantityDiscount(min_tickets=3, percent=10, all_tickets=True)
+AS_BUYER = {"actor": Actor.REGISTRANT, "holder": 1}
 
 
 class Order:
@@ -31,7 +31,7 @@ class Order:
     def __init__(self, tickets, *discounts, refund=100, paid=100, code=0):
         effect = Discount(DiscountKind.PERCENT, code * 100)
         self.spec = event_spec(
-            categories=tuple(category(key, price_minor=price) for key, price in PRICES.items()),
+            categories=tuple(make_ticket_type(key, price_minor=price) for key, price in PRICES.items()),
             payment=PaymentTerms(at_door=True),
             quantity_discounts=discounts,
             refund_steps=(RefundStep(hours=24, percent=refund),) if refund else (),
@@ -63,12 +63,12 @@ class Order:
 @pytest.mark.parametrize(
     ("tickets", "discounts", "code", "prices"),
     [
-        ("kid adult", [SIBLINGS], 0, [10000, 3333]),
-        ("kid teen kid", [SIBLINGS], 0, [8000, 15000, 8000]),
-        ("kid kid baby", [GROUP], 0, [10000, 10000, 0]),
-        ("kid kid adult", [GROUP, SIBLINGS], 0, [9000, 8000, 2999]),
-        ("kid kid", [SIBLINGS], 10, [9000, 8000]),
-        ("kid kid", [SIBLINGS], 30, [7000, 7000]),
+        ("kid adult", [SIBLING_DISCOUNT], 0, [10000, 3333]),
+        ("kid teen kid", [SIBLING_DISCOUNT], 0, [8000, 15000, 8000]),
+        ("kid kid baby", [GROUP_DISCOUNT], 0, [10000, 10000, 0]),
+        ("kid kid adult", [GROUP_DISCOUNT, SIBLING_DISCOUNT], 0, [9000, 8000, 2999]),
+        ("kid kid", [SIBLING_DISCOUNT], 10, [9000, 8000]),
+        ("kid kid", [SIBLING_DISCOUNT], 30, [7000, 7000]),
     ],
 )
 def test_each_ticket_gets_its_best_discount(tickets, discounts, code, prices):
@@ -80,25 +80,25 @@ def test_each_ticket_gets_its_best_discount(tickets, discounts, code, prices):
 @pytest.mark.parametrize("refund", [100, 50])
 def test_refund_is_the_same_whichever_sibling_cancels(seat, refund):
     """Two tickets cost 8,000 cents more than one, and the refund percentage applies to that difference."""
-    order = Order(["kid", "kid"], SIBLINGS, refund=refund)
-    order.send(Cancel(order.id, seat), **BUYER)
+    order = Order(["kid", "kid"], SIBLING_DISCOUNT, refund=refund)
+    order.send(Cancel(order.id, seat), **AS_BUYER)
     assert (order.prices, order.statement.owed_minor) == ([10000], 80 * refund)
 
 
 def test_transfers_and_organizer_cancellations_do_not_reprice_the_order():
     """Those tickets still count towards the discount when the buyer later cancels another."""
-    order = Order(["kid"] * 4, GROUP)
+    order = Order(["kid"] * 4, GROUP_DISCOUNT)
     order.send(Cancel(order.id, seat=1))
-    order.send(Transfer(registration=order.id, person="bob", box=dummy_payload("bob"), seat=2), **BUYER)
-    order.send(Cancel(order.id, seat=3), **BUYER)
+    order.send(Transfer(registration=order.id, person="bob", box=dummy_payload("bob"), seat=2), **AS_BUYER)
+    order.send(Cancel(order.id, seat=3), **AS_BUYER)
     assert order.prices == [9000]
 
 
 def test_added_ticket_earns_the_discount_and_a_downgrade_forfeits_it():
-    order = Order(["kid"], SIBLINGS)
+    order = Order(["kid"], SIBLING_DISCOUNT)
     order.send(AddTicket(order.id, "kid"))
     assert order.prices == [10000, 8000]
-    order.send(Move(order.id, seat=1, category="baby"), **BUYER)
+    order.send(Move(order.id, seat=1, category="baby"), **AS_BUYER)
     assert order.prices == [0, 10000]
 
 
@@ -117,7 +117,7 @@ def test_losing_a_discount_by_cancelling_never_raises_the_total(tickets, discoun
     for number in random.sample(range(1, len(tickets) + 1), len(tickets) - 1):
         before = order.statement
         preview = if_cancelled(order.partition.event(order.event), order.state, {number}, now_ms)
-        order.send(Cancel(order.id, number), **BUYER)
+        order.send(Cancel(order.id, number), **AS_BUYER)
         after = order.statement
         assert after.total_minor <= before.total_minor and after.due_minor <= before.due_minor
         assert preview.account == order.state.account

@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import Actor
@@ -29,7 +29,10 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.statement import if_rebooked, statement_of
 
 EVENING = event_spec(
-    categories=(category("std", price_minor=4_000), category("meal", price_minor=1_500, addon_to=())),
+    categories=(
+        make_ticket_type("std", price_minor=4_000),
+        make_ticket_type("meal", price_minor=1_500, addon_to=()),
+    ),
     payment=PaymentTerms(online=OnlinePayment()),
     seats_per_registration=4,
     # Buyers may transfer and cancel their tickets.
@@ -38,7 +41,7 @@ EVENING = event_spec(
 )
 
 
-class Series:
+class RebookingScenario:
     """Two occurrences, and a registration for two tickets at the first."""
 
     def __init__(self, rules=NEWEST_RULES, **terms):
@@ -121,7 +124,7 @@ class Series:
     ("steps", "expected"), [((RefundStep(hours=24, percent=50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
 )
 def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, steps, expected):
-    series = Series(rules, refund_steps=steps)
+    series = RebookingScenario(rules, refund_steps=steps)
     series.pay(8_000)
     series.cancel_seat(series.old, 2)
     series.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
@@ -135,7 +138,7 @@ def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, st
 
 @pytest.mark.parametrize("status", [RefundStatus.SENDING, RefundStatus.FAILED])
 def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
-    series = Series(refund_steps=(RefundStep(hours=24, percent=100),))
+    series = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
     series.pay(8_000)
     series.cancel_seat(series.old, 2)
     series.refund(4_000, status)
@@ -153,7 +156,7 @@ def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
     [(None, 8_000), (RefundStatus.FAILED, 8_000), (RefundStatus.SENDING, 0), (RefundStatus.SENT, 0)],
 )
 def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(status, moved_minor):
-    series = Series()
+    series = RebookingScenario()
     series.pay(8_000)
     series.partition.submit(commands.CancelEvent(), series.first)
     series.submit(commands.ReturnMoney(series.old))
@@ -174,7 +177,7 @@ def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(stat
 
 def test_each_ticket_and_addon_keeps_its_payer():
     """The meal that a new holder added is refunded to him, not to the buyer of the tickets."""
-    series = Series(refund_steps=(RefundStep(hours=24, percent=100),))
+    series = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
     series.pay(8_000, "ada's card")
     series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))
     series.submit(commands.ChooseAddOn(series.old, seat=1, category="meal"))
@@ -190,7 +193,7 @@ def test_each_ticket_and_addon_keeps_its_payer():
 
 def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
     """Payments are reversed by the rebooking job of release 0.7.0, and by organizers after a mistake."""
-    series = Series()
+    series = RebookingScenario()
     series.pay(8_000)
     submit_as_buyer(series.partition, series.get(series.old), commands.Cancel(series.old))
     assert series.statement(series.old).undecided_minor == 8_000
@@ -201,7 +204,7 @@ def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
 
 
 def test_price_reduction_is_carried_over():
-    series = Series()
+    series = RebookingScenario()
     series.pay(8_000)
     series.submit(commands.ReturnMoney(series.old, percent=25))
     series.leave()
@@ -214,7 +217,7 @@ def test_price_reduction_is_carried_over():
 
 @pytest.mark.parametrize("end", ["expiry", "cancelled event"])
 def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end):
-    series = Series()
+    series = RebookingScenario()
     series.pay(8_000)
     series.leave()
     if end == "expiry":
@@ -228,7 +231,7 @@ def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end)
 
 def test_leaving_requires_the_current_holder_and_succeeds_only_once():
     """The transfer to Bob raises the holder version from 1 to 2, which invalidates Ada's link."""
-    series = Series()
+    series = RebookingScenario()
     series.pay(8_000)
     series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))
     series.partition.submit(commands.CancelEvent(), series.first)

@@ -14,7 +14,7 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.events.event import (
     BankTransfer,
@@ -31,7 +31,7 @@ from veltrix.domain.outcomes import UNPAID_REFUSALS
 PRICE = 1_000
 SPEC = event_spec(
     40,
-    categories=(category("std", price_minor=PRICE), category("free")),
+    categories=(make_ticket_type("std", price_minor=PRICE), make_ticket_type("free")),
     seats_per_registration=4,
     waitlist=Waitlist(20),
     payment=PaymentTerms(
@@ -183,9 +183,11 @@ def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
 )
 def test_the_capacity_counts_shared_pools_once_and_free_tickets_never(pools_by_type, capacity):
     sizes = {"hall": 200, "early": 50, "side": 30, "stream": 9_000}
-    priced = [category(f"c{index}", *pools, price_minor=PRICE) for index, pools in enumerate(pools_by_type)]
+    priced = [
+        make_ticket_type(f"c{index}", *pools, price_minor=PRICE) for index, pools in enumerate(pools_by_type)
+    ]
     pools = tuple(PoolSpec(*size) for size in sizes.items())
     assert (
-        paid_capacity(replace(SPEC, pools=pools, categories=(*priced, category("free", "stream"))))
+        paid_capacity(replace(SPEC, pools=pools, categories=(*priced, make_ticket_type("free", "stream"))))
         == capacity
     )

@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms, Waitlist
@@ -25,11 +25,11 @@ from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
 # block a seat.
 HALL = "[front]\nA-B: 1-3 _ 4-8\n[back]\nC-D: 1-6 7"
 CATEGORIES = (
-    category("std", "front", price_minor=1000),
-    category("child", "front", price_minor=500),
-    category("back", "back"),
-    category("press", "back", needs_approval=True),
-    category("standing"),
+    make_ticket_type("std", "front", price_minor=1000),
+    make_ticket_type("child", "front", price_minor=500),
+    make_ticket_type("back", "back"),
+    make_ticket_type("press", "back", needs_approval=True),
+    make_ticket_type("standing"),
 )
 TERMS = PaymentTerms(transfer=BankTransfer("Club", "DE89370400440532013000", days=3))
 SPEC = with_hall_capacities(
@@ -44,7 +44,7 @@ class Sale:
         self.partition = under_rules()
         self.event = self.partition.create(spec)
 
-    def ask(self, command, **options):
+    def submit(self, command, **options):
         return self.partition.submit(command, self.event, **options)
 
     def buy(self, *requested_seats, **options):
@@ -56,11 +56,11 @@ class Sale:
 
     def expire(self, order):
         self.partition.now_ms = max(self.partition.now_ms, order.hold_deadline_ms or 0)
-        return self.ask(commands.ExpireHold(order.id, order.hold_number), actor=commands.Actor.SYSTEM)
+        return self.submit(commands.ExpireHold(order.id, order.hold_number), actor=commands.Actor.SYSTEM)
 
     def change_hall(self, text):
         event = self.partition.event(self.event)
-        return self.ask(
+        return self.submit(
             commands.ChangeEvent(
                 with_hall_capacities(replace(event.spec, hall=text), event.spec), event.version
             )
@@ -89,7 +89,7 @@ class Sale:
             ),
             commands.RecordPayment(order.id, order.person, random.choice([500, 4000])),
         ]
-        return self.ask(random.choice(candidates))
+        return self.submit(random.choice(candidates))
 
 
 def test_random_sales_keep_the_seat_invariants():
@@ -120,7 +120,7 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
         sale.buy("/B/8")
     elif meanwhile == "no plan":
         sale.change_hall(None)
-    (fact,) = sale.ask(commands.RecordPayment(order.id, order.person, amount_minor=1000)).facts
+    (fact,) = sale.submit(commands.RecordPayment(order.id, order.person, amount_minor=1000)).facts
     (ticket,) = fact.registration.seats
     assert (fact.reason, ticket.spot or None, ticket.wished_spot or None) == (LATE_PAYMENT, spot, wished)
 
@@ -128,14 +128,14 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
 def test_ticket_type_change_that_confirms_a_hold_assigns_one_seat():
     """Changing to the free `back` type also confirms the order. Both facts must name the same seat."""
     sale = Sale()
-    moved, confirmed = sale.ask(commands.Move(sale.buy("/A/1").id, seat=1, category="back")).facts
-    assert moved.registration.spots() == confirmed.registration.spots() == {1: "/C/4"}
+    moved, confirmed = sale.submit(commands.Move(sale.buy("/A/1").id, seat=1, category="back")).facts
+    assert moved.registration.reserved_seats() == confirmed.registration.reserved_seats() == {1: "/C/4"}
 
 
 def test_added_ticket_is_seated_beside_its_party_even_if_that_isolates_a_seat():
     sale = Sale()
-    (fact,) = sale.ask(commands.AddTicket(sale.buy("/B/6", "/B/7", "/B/8").id, "child")).facts
-    assert fact.registration.spots()[4] == "/B/5"
+    (fact,) = sale.submit(commands.AddTicket(sale.buy("/B/6", "/B/7", "/B/8").id, "child")).facts
+    assert fact.registration.reserved_seats()[4] == "/B/5"
 
 
 def test_draw_winners_get_the_best_seats_in_drawn_order_regardless_of_requests():
@@ -143,15 +143,15 @@ def test_draw_winners_get_the_best_seats_in_drawn_order_regardless_of_requests()
     entries = [draw.enter(spots=("/C/1",)) for _ in range(4)]
     draw.finish()
     orders = sorted(map(draw.partition.registration, entries), key=lambda order: order.entry.place)
-    assert [list(order.spots().values()) for order in orders] == [["/A/1"], ["/B/1"], ["/C/1"], []]
+    assert [list(order.reserved_seats().values()) for order in orders] == [["/A/1"], ["/B/1"], ["/C/1"], []]
 
 
 def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
     """The guest who stays gets no mail."""
     sale = Sale()
     order = sale.buy("/A/1", "/A/2", "/A/3", guests=("ann", "bo", "cy"))
-    (fact,) = sale.ask(commands.ChangeSeats(order.id, (2, 3), ("/A/3", "/A/2"))).facts
-    assert fact.registration.spots() == {1: "/A/1", 2: "/A/3", 3: "/A/2"}
+    (fact,) = sale.submit(commands.ChangeSeats(order.id, (2, 3), ("/A/3", "/A/2"))).facts
+    assert fact.registration.reserved_seats() == {1: "/A/1", 2: "/A/3", 3: "/A/2"}
     assert fact.registration.hold_deadline_ms == order.hold_deadline_ms
     notified = [to.key_id for to in addressees(fact) if to.kind is NoticeKind.TICKET]
     assert notified == [seat.box.key_id for seat in order.seats[1:]]
@@ -161,7 +161,7 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
 def test_buyers_can_change_seats_only_if_seat_choice_is_enabled(may_choose, refusal):
     sale = Sale(replace(SPEC, choose_spots=may_choose))
     change = commands.ChangeSeats(sale.buy("/A/1").id, (1,), ("/A/2",))
-    assert sale.ask(change, actor=commands.Actor.REGISTRANT, holder=1).decision.refusal is refusal
+    assert sale.submit(change, actor=commands.Actor.REGISTRANT, holder=1).decision.refusal is refusal
 
 
 @pytest.mark.parametrize(
@@ -184,8 +184,11 @@ def test_a_pool_with_tickets_cannot_become_numbered():
     ("changes", "code"),
     [
         ({"hall": HALL + " 8"}, "hall_capacity"),
-        ({"categories": (category("std", "front", "back"),)}, "hall_pools"),
-        ({"categories": (category("std"), category("meal", "back", addon_to=()))}, "hall_pools"),
+        ({"categories": (make_ticket_type("std", "front", "back"),)}, "hall_pools"),
+        (
+            {"categories": (make_ticket_type("std"), make_ticket_type("meal", "back", addon_to=()))},
+            "hall_pools",
+        ),
     ],
 )
 def test_pools_must_agree_with_the_plan(changes, code):

@@ -29,10 +29,10 @@ from veltrix.lab.browsers.report import as_json, print_tables
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.options import LoadOptions, Mix, Payment
 
-FREE = {"categories": [{"key": "std", "title": "Standard"}], "waitlist": None}
+FREE_EVENT = {"categories": [{"key": "std", "title": "Standard"}], "waitlist": None}
 
 
-def breaches(report):
+def failed_checks(report):
     """Return the first example of each failed check, keyed by check name."""
     return {finding.check: finding.examples[0] for finding in report.orders.findings if finding.breaches}
 
@@ -55,7 +55,7 @@ def no_pauses(monkeypatch):
 async def test_report_matches_the_ledger_and_counts_every_request(payment, result):
     async with served_shop() as shop:
         report = await shop.browse(9, payment=payment, waitlist=2, reloads=0.5)
-    assert breaches(report) == {}
+    assert failed_checks(report) == {}
     assert (report.results[result], report.results[Result.WAITLIST], sold_out_count(report)) == (3, 2, 4)
     assert sum(tally.requests for tally in report.traffic.values()) == len(shop.requests)
     assert (Step.DETAILS in report.traffic) is (payment is not Payment.FREE)
@@ -91,7 +91,7 @@ async def test_visitors_spread_over_events_ticket_types_and_time():
         report = await shop.browse(
             16, events=2, over_s=0.2, pools=2, capacity=10, mix=Mix(), payment=Payment.DOOR
         )
-    assert breaches(report) == {}
+    assert failed_checks(report) == {}
     assert len(as_json(report)["browsers"]["events"]) == 2
     assert max(len(visitor.categories) for visitor in report.visits) > 1
     assert {category for visitor in report.visits for category in visitor.categories} == {
@@ -110,14 +110,16 @@ async def test_required_questions_are_answered():
         {"key": "rules", "kind": "boolean", "label": "Rules", "required": True},
     ]  # fmt: skip
     async with served_shop() as shop:
-        report = await shop.browse(2, await shop.platform.open_event(**FREE, form={"questions": questions}))
-    assert (breaches(report), report.results) == ({}, {Result.TICKET: 2})
+        report = await shop.browse(
+            2, await shop.platform.open_event(**FREE_EVENT, form={"questions": questions})
+        )
+    assert (failed_checks(report), report.results) == ({}, {Result.TICKET: 2})
 
 
 async def test_visitors_use_distinct_networks_cache_assets_and_reload_conditionally():
     async with served_shop() as shop:
         report = await shop.browse(4, capacity=0, reloads=1.0)
-    assert (breaches(report), report.results) == ({}, {Result.SOLD_OUT: 4})
+    assert (failed_checks(report), report.results) == ({}, {Result.SOLD_OUT: 4})
     networks = [
         request.headers.get("x-forwarded-for", request.address).rpartition(".")[0]
         for request in shop.requests
@@ -143,7 +145,7 @@ async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
 
         async with served_app(proxy) as url:
             report = await shop.browse(2, proxy=url)
-    assert (breaches(report), has_authorization) == ({}, {False})
+    assert (failed_checks(report), has_authorization) == ({}, {False})
 
 
 @pytest.mark.parametrize("reloads", [0.0, 1.0])
@@ -151,20 +153,20 @@ async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monke
     monkeypatch.setattr(visit, "_FAST_POLL_S", 0.01)
     monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: seconds)
     async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
-        event = await shop.platform.open_event(**FREE)
+        event = await shop.platform.open_event(**FREE_EVENT)
         await shop.platform.stop_processing()
         browsing = asyncio.create_task(shop.browse(4, event, reloads=reloads))
         await until(lambda: any(request.path == f"/seats/{event}" for request in shop.requests))
         await until(lambda: sum(request.path.endswith("/stream") for request in shop.requests) == 4 * reloads)
         await shop.platform.start_processing()
         report = await browsing
-    assert (breaches(report), report.results) == ({}, {Result.TICKET: 3, Result.TOO_LATE: 1})
+    assert (failed_checks(report), report.results) == ({}, {Result.TICKET: 3, Result.TOO_LATE: 1})
 
 
 async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decision():
     async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event, full = [
-            await shop.platform.open_event(**FREE, pools=[{"key": "main", "capacity": seats}])
+            await shop.platform.open_event(**FREE_EVENT, pools=[{"key": "main", "capacity": seats}])
             for seats in (1, 0)
         ]
         page = (await shop.platform.public.get(f"/e/{full}")).content
@@ -181,7 +183,7 @@ async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decisio
         await until(lambda: sum(request.path.startswith("/d/") for request in shop.requests) >= 2)
         await shop.platform.start_processing()
         report = await browsing
-    assert (breaches(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
+    assert (failed_checks(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
 
 
 async def test_busy_page_is_reloaded_until_it_succeeds():
@@ -189,7 +191,7 @@ async def test_busy_page_is_reloaded_until_it_succeeds():
         busy = iter([(503, b"Busy", (b"refresh", b"0"))] * 2)
         shop.intercept = lambda request: next(busy, None)
         report = await shop.browse(1)
-    assert (breaches(report), report.results, report.traffic[Step.BUSY].requests) == (
+    assert (failed_checks(report), report.results, report.traffic[Step.BUSY].requests) == (
         {},
         {Result.TICKET: 1},
         2,
@@ -201,7 +203,7 @@ async def test_order_is_retried_with_the_same_idempotency_key_after_502(no_pause
         failures = iter([(502, b"Bad gateway")] * 2)
         shop.intercept = lambda request: next(failures, None) if request.method == "POST" else None
         report = await shop.browse(1)
-    assert (breaches(report), report.results) == ({}, {Result.TICKET: 1})
+    assert (failed_checks(report), report.results) == ({}, {Result.TICKET: 1})
     assert list(
         Counter(
             request.headers["idempotency-key"]
@@ -220,7 +222,7 @@ async def test_an_error_page_fails_the_run(path, message):
         shop.intercept = lambda request: (503, b"") if request.path.startswith(path) else None
         report = await shop.browse(2)
     assert str(report.verdict) == "VERDICT FAIL: error pages (2)"
-    assert message in breaches(report)["error pages"]
+    assert message in failed_checks(report)["error pages"]
 
 
 async def test_unresponsive_server_is_reported_as_unanswered_after_the_timeout():
@@ -231,7 +233,7 @@ async def test_unresponsive_server_is_reported_as_unanswered_after_the_timeout()
 
     async with served_shop() as shop, served_app(silent) as url:
         report = await shop.browse(2, proxy=url, timeout_s=1.5, patience_s=60)
-    assert breaches(report) == {"unanswered": "no answer in 1.5 s (x2)"}
+    assert failed_checks(report) == {"unanswered": "no answer in 1.5 s (x2)"}
 
 
 @pytest.mark.parametrize(
@@ -245,17 +247,17 @@ async def test_order_page_with_wrong_status_or_person_fails_the_run(old, new, ch
     async with served_shop() as shop:
         shop.rewrite_body = lambda body: body.replace(old, new)
         report = await shop.browse(2, capacity=1, waitlist=1)
-    assert message in breaches(report)[check]
+    assert message in failed_checks(report)[check]
 
 
 async def test_sold_out_with_free_seats_fails_the_run():
     """The server returns another event's page, as a faulty cache might."""
     async with served_shop() as shop:
-        full = await shop.platform.open_event(**FREE, pools=[{"key": "main", "capacity": 0}])
+        full = await shop.platform.open_event(**FREE_EVENT, pools=[{"key": "main", "capacity": 0}])
         page = (await shop.platform.public.get(f"/e/{full}")).content
         shop.intercept = lambda request: (200, page) if request.path.startswith("/e/") else None
         report = await shop.browse(2)
-    assert breaches(report) == {"untrue": "the page said “sold out” while there was room (x2)"}
+    assert failed_checks(report) == {"untrue": "the page said “sold out” while there was room (x2)"}
 
 
 async def test_people_beyond_the_open_file_limit_wait_for_a_connection(monkeypatch):

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.costs import Lockstep
 
-COSTS = {Step.EVENT_PAGE: 1, Step.FILES: 10, Step.ORDER: 100}
+CPU_S_PER_REQUEST = {Step.EVENT_PAGE: 1, Step.FILES: 10, Step.ORDER: 100}
 
 
 async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_requests():
@@ -31,7 +31,7 @@ async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_reque
             server.max_in_flight = max(server.max_in_flight, server.in_flight)
             await asyncio.sleep(0)
             server.in_flight -= 1
-            server.used += COSTS[step]
+            server.used += CPU_S_PER_REQUEST[step]
         lockstep.leave()
 
     journeys = [[Step.EVENT_PAGE, Step.FILES, Step.ORDER, Step.FILES], [Step.EVENT_PAGE]] * 125

@@ -17,7 +17,7 @@ from veltrix.domain.state import PartitionState
 from veltrix.lab.invariants.draws import check_draws
 
 
-def facts_of_a_draw():
+def record_draw_facts():
     """Return the facts of a draw with five entries.
 
     By index, -11 is the last entry, -10 closes the list, -9 fixes the beacon round, -8 confirms its
@@ -39,7 +39,7 @@ def facts_of_a_draw():
     return facts
 
 
-def with_progress(numbered, **changes):
+def with_draw_fields(numbered, **changes):
     """Return a copy of the fact with these fields of the draw's state replaced."""
     event = numbered.fact.event_after
     event = replace(event, draw=replace(event.draw, **changes))
@@ -53,22 +53,25 @@ def with_progress(numbered, **changes):
         (lambda facts: [*facts[:-2], facts[-1]], "left out"),
         (lambda facts: [*facts[:-3], facts[-2], facts[-3], facts[-1]], "is next"),
         (lambda facts: [*facts[:-11], *facts[-10:]], "the list is not that"),
-        (lambda facts: [*facts[:-7], with_progress(facts[-7], signature="00")], "the signature is not"),
-        (lambda facts: [*facts[:-7], with_progress(facts[-7], secret="00" * 32)], "the secret is not"),
-        (lambda facts: [*facts[:-10], with_progress(facts[-10], round=7)], "does not follow from the time"),
-        (lambda facts: [*facts[:-9], with_progress(facts[-9], round=7)], "the relay's latest round"),
-        (lambda facts: [*facts[:-8], with_progress(facts[-8], round=7)], "changed after closing"),
-        (lambda facts: [*facts[:-1], with_progress(facts[-1], results_hash="00")], "the published files"),
+        (lambda facts: [*facts[:-7], with_draw_fields(facts[-7], signature="00")], "the signature is not"),
+        (lambda facts: [*facts[:-7], with_draw_fields(facts[-7], secret="00" * 32)], "the secret is not"),
+        (
+            lambda facts: [*facts[:-10], with_draw_fields(facts[-10], round=7)],
+            "does not follow from the time",
+        ),
+        (lambda facts: [*facts[:-9], with_draw_fields(facts[-9], round=7)], "the relay's latest round"),
+        (lambda facts: [*facts[:-8], with_draw_fields(facts[-8], round=7)], "changed after closing"),
+        (lambda facts: [*facts[:-1], with_draw_fields(facts[-1], results_hash="00")], "the published files"),
         (
             lambda facts: [
                 *facts[:-1],
-                with_progress(facts[-1], pools=(DrawnPool("main", seats=2, outside=0),)),
+                with_draw_fields(facts[-1], pools=(DrawnPool("main", seats=2, outside=0),)),
             ],
             "the winners",
         ),
     ],
 )
 def test_valid_draw_passes_and_corrupted_draw_is_reported(corrupt, problem):
-    facts = facts_of_a_draw()
+    facts = record_draw_facts()
     assert check_draws(facts, lambda _, signature: signature == SIGNATURE) == []
     assert problem in "\n".join(check_draws(corrupt(facts), lambda _, signature: signature == SIGNATURE))

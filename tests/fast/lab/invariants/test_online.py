@@ -23,7 +23,7 @@ from veltrix.domain.orders.registration import Money, MoneySource, RegistrationS
 from veltrix.lab.invariants.online import PaymentAtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000
-PAYMENT = f"ref {FIRST_PAYMENT}"
+PAYMENT_REFERENCE = f"ref {FIRST_PAYMENT}"
 
 
 @pytest.fixture
@@ -45,7 +45,10 @@ def violations(registration, *payments):
 
 
 def test_ticket_matching_the_provider_payment_passes(paid_registration):
-    assert violations(paid_registration, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)) == ""
+    assert (
+        violations(paid_registration, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0))
+        == ""
+    )
 
 
 def test_unpaid_ticket_is_reported_unless_the_organizer_confirmed_it(partition):
@@ -60,10 +63,12 @@ def test_unpaid_ticket_is_reported_unless_the_organizer_confirmed_it(partition):
 def test_double_payment_or_payment_for_an_expired_order_is_reported(paid_registration):
     second_payment = PaymentAtProvider("another", PRICE_MINOR, refunded_minor=0)
     assert "neither for a ticket nor returned" in violations(
-        paid_registration, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0), second_payment
+        paid_registration, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0), second_payment
     )
     ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
-    assert "which is expired" in violations(ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0))
+    assert "which is expired" in violations(
+        ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0)
+    )
 
 
 def test_unrefunded_payment_after_cancellation_is_reported(partition):
@@ -83,16 +88,16 @@ def test_unrefunded_payment_after_cancellation_is_reported(partition):
             for number, fact in enumerate(facts)
         ]
     )
-    assert late == {(held.id, PAYMENT)}
+    assert late == {(held.id, PAYMENT_REFERENCE)}
     registration = partition.registration(held.id)
-    payment = PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)
+    payment = PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0)
     assert list(check_online([payment], [registration])) == []
     assert "had no tickets" in "\n".join(check_online([payment], [registration], late))
 
 
 def test_missing_refund_for_a_cancelled_event_is_reported(paid_registration):
     (violation,) = check_online(
-        [PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)],
+        [PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0)],
         [paid_registration],
         returned={paid_registration.id},
     )
@@ -101,13 +106,16 @@ def test_missing_refund_for_a_cancelled_event_is_reported(paid_registration):
 
 def test_payment_for_an_expired_order_is_allowed_if_its_refund_failed(paid_registration):
     ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
-    assert violations(ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0, failed=True)) == ""
+    assert (
+        violations(ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0, failed=True))
+        == ""
+    )
 
 
 def test_ticket_without_a_matching_payment_is_reported(paid_registration):
     assert "was not paid" in violations(paid_registration)
     assert "was not paid" in violations(
-        paid_registration, PaymentAtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR)
+        paid_registration, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, PRICE_MINOR)
     )
     free = replace(paid_registration, payment=replace(paid_registration.payment, paid_minor=0, money=UNSET))
     assert f"tickets for {PRICE_MINOR}, and paid 0" in violations(free)
@@ -115,14 +123,14 @@ def test_ticket_without_a_matching_payment_is_reported(paid_registration):
 
 def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
     refund = commands.RecordPayment(
-        paid_registration.id, paid_registration.person, -PRICE_MINOR, PAYMENT, MoneySource.PROVIDER
+        paid_registration.id, paid_registration.person, -PRICE_MINOR, PAYMENT_REFERENCE, MoneySource.PROVIDER
     )
     partition.submit(refund, paid_registration.event)
     gift = commands.Transfer(
         paid_registration.id, "friend", paid_registration.box, paid_registration.seats[0].number
     )
     giver, friend = (fact.registration for fact in partition.submit(gift, paid_registration.event).facts)
-    payment = PaymentAtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR)
+    payment = PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, PRICE_MINOR)
     assert list(check_online([payment], [giver, friend])) == []
     assert "and paid 0" in violations(friend, payment)
 
@@ -134,7 +142,7 @@ def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registrati
     transferred = replace(seat, number=seat.number + 1, active=False, passed_on=True)
     ended = replace(paid_registration, status=RegistrationStatus.CANCELLED, seats=(returned, transferred))
     assert "for tickets given back, and is kept" in violations(
-        ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)
+        ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0)
     )
 
 
@@ -151,7 +159,7 @@ def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_reg
         payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=money)
         report = violations(
             replace(paid_registration, seats=seats, payment=payment),
-            PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0),
+            PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0),
         )
         assert ("is kept" in report) == (of_giver is UNSET)
 
@@ -179,5 +187,6 @@ def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
     tickets = (replace(ended.seats[0], kept_minor=PRICE_MINOR),)
     ended = replace(ended, seats=tickets, account=structs.replace(ended.account, funds=funds))
     assert (
-        "500 was promised" in violations(ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0))
+        "500 was promised"
+        in violations(ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0))
     ) is is_kept

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import Partition, category, dummy_payload, event_spec, under_rules
+from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type, under_rules
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands
 from veltrix.domain.decider import Judgement
@@ -71,10 +71,10 @@ def history() -> EventHistory:
         event_spec(
             pools=(PoolSpec("main", capacity=3), PoolSpec("rust", capacity=1), PoolSpec("cook", capacity=1)),
             categories=(
-                category("std", price_minor=100),
-                category("speaker"),
-                category("rust", "rust", addon_to=(), group="morning"),
-                category("cook", "cook", addon_to=(), group="morning"),
+                make_ticket_type("std", price_minor=100),
+                make_ticket_type("speaker"),
+                make_ticket_type("rust", "rust", addon_to=(), group="morning"),
+                make_ticket_type("cook", "cook", addon_to=(), group="morning"),
             ),
             access_codes=(AccessCode("code", uses=1, categories=("speaker",)),),
             codes_by_category=True,
@@ -146,7 +146,7 @@ def test_waitlisting_despite_free_seats_is_reported(history: EventHistory):
 
 
 def test_without_payment_terms_a_half_paid_ticket_is_confirmed():
-    tickets = (category("std", price_minor=100),)
+    tickets = (make_ticket_type("std", price_minor=100),)
     event_history = EventHistory(
         event_spec(pools=(PoolSpec("main", capacity=1),), categories=tickets, waitlist=Waitlist(9))
     )

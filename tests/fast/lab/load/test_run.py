@@ -26,7 +26,7 @@ from veltrix.lab.load.options import SINGLES_ONLY, Gaps, LoadOptions, Mix
 from veltrix.lab.load.plan import DOMAINS, Planner, draw_schedule
 from veltrix.lab.load.report import EXIT_UNUSABLE
 
-VENUE = LoadEvent(
+LOAD_EVENT = LoadEvent(
     EventRules("evt_1", {"house": 10}, {"standard": ("house",)}, one_per_email=True),
     "Party",
     seats_per_registration=3,
@@ -36,7 +36,7 @@ VENUE = LoadEvent(
 def plan_scripts(**options):
     """Return the request scripts for 300 registrants."""
     load_options = LoadOptions(url="http://h:1", **options)
-    return Planner(load_options, VENUE, Target.of("http://h:1"), "t").scripts(300)
+    return Planner(load_options, LOAD_EVENT, Target.of("http://h:1"), "t").scripts(300)
 
 
 def test_same_seed_gives_the_same_requests():

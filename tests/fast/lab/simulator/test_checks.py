@@ -23,7 +23,7 @@ from veltrix.lab.simulator.checks import (
 )
 from veltrix.lab.simulator.exchanges import Exchange, arrivals_of
 
-KEY = "key-0000000000000000000001"
+IDEMPOTENCY_KEY = "key-0000000000000000000001"
 
 
 def registration_attempt(at_s: float, status: int | None = 503) -> Exchange:
@@ -34,7 +34,7 @@ def registration_attempt(at_s: float, status: int | None = 503) -> Exchange:
         host="registration-0.1",
         method="POST",
         path="/v1/events/evt_1/registrations",
-        key=KEY,
+        key=IDEMPOTENCY_KEY,
         body={},
         sent_s=at_s,
     )
@@ -46,7 +46,7 @@ def registration_attempt(at_s: float, status: int | None = 503) -> Exchange:
 
 def violations(*exchanges: Exchange) -> list[str]:
     """Return the violations for a run in which the command was appended after two seconds."""
-    command = command_id(("", REGISTER, "evt_1", PUBLIC, KEY))
+    command = command_id(("", REGISTER, "evt_1", PUBLIC, IDEMPOTENCY_KEY))
     records = PartitionRecords(
         partition=0,
         decisions=[
@@ -80,7 +80,7 @@ def test_retry_before_the_append_explains_the_appended_command():
     assert violations(registration_attempt(1.0), registration_attempt(1.0, 201)) == []
 
 
-LINK = "r1link"
+REGISTRATION_LINK = "r1link"
 
 
 def make_exchange(
@@ -104,12 +104,12 @@ def make_exchange(
 
 
 def successful_registration() -> Exchange:
-    return make_exchange(0, "/v1/events/evt_1/registrations", 201, {"link": LINK}, "POST")
+    return make_exchange(0, "/v1/events/evt_1/registrations", 201, {"link": REGISTRATION_LINK}, "POST")
 
 
 def registration_read(at_s: float, version: int, query: str = "") -> Exchange:
     answer = {"registration": {"version": version}}
-    return make_exchange(at_s, f"/v1/registrations/{LINK}{query}", 200, answer)
+    return make_exchange(at_s, f"/v1/registrations/{REGISTRATION_LINK}{query}", 200, answer)
 
 
 def availability_read(at_s: float, offset: int, free: int = 1) -> Exchange:
@@ -120,7 +120,7 @@ def availability_read(at_s: float, offset: int, free: int = 1) -> Exchange:
 
 
 def test_404_for_an_acknowledged_registration_is_reported():
-    not_found = make_exchange(1, f"/v1/registrations/{LINK}", 404, {})
+    not_found = make_exchange(1, f"/v1/registrations/{REGISTRATION_LINK}", 404, {})
     assert "not found at 1.000 s" in "\n".join(
         wrong_registration_reads([successful_registration(), not_found])
     )

@@ -12,13 +12,15 @@ from itertools import islice
 from veltrix.lab.simulator.explore import run, run_plan, seeds_with
 from veltrix.lab.simulator.scenarios import Scenario, from_text, to_text
 
-SECONDS = 10.0
+SIMULATED_S = 10.0
 
 
 def test_course_invariants_hold_under_faults(full: bool):
     """`make mutants` verifies that such runs detect deliberate bugs in these features."""
     for seed in islice(seeds_with(["courses"]), 20 if full else 2):
-        assert run(seed, SECONDS).complaints == [], f"veltrix simulate replay {seed} --seconds {SECONDS:g}"
+        assert run(seed, SIMULATED_S).complaints == [], (
+            f"veltrix simulate replay {seed} --seconds {SIMULATED_S:g}"
+        )
 
 
 def test_saved_course_scenario_replays_identically():

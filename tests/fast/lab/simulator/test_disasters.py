@@ -15,14 +15,14 @@ from veltrix.lab.simulator.disasters.run import DISASTERS
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, features_of, run, run_plan, seeds_with
 from veltrix.lab.simulator.scenarios import Scenario, from_text, to_text
 
-SECONDS = 10.0
+SIMULATED_S = 10.0
 
 
 @pytest.mark.parametrize("disaster", DISASTERS)
 def test_invariants_hold_after_a_disaster(disaster: str, full: bool):
     for seed in islice(seeds_with([disaster]), 5 if full else 1):
-        result = run(seed, SECONDS)
-        assert result.complaints == [], f"veltrix simulate replay {seed} --seconds {SECONDS:g}"
+        result = run(seed, SIMULATED_S)
+        assert result.complaints == [], f"veltrix simulate replay {seed} --seconds {SIMULATED_S:g}"
         assert result.reached[disaster] == 1
         assert result.simulated_s > 3_600 or "restore" in disaster
 

@@ -20,7 +20,7 @@ from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
 from veltrix.ports.log import LogIdentity, Record
 
-LOG = LogIdentity("simulated", partitions=2, generation=0)
+LOG_IDENTITY = LogIdentity("simulated", partitions=2, generation=0)
 
 
 def empty_batch(term: Term, old: int = 0, new: int = 0) -> Changes:
@@ -134,7 +134,7 @@ def test_ledger_fault_raises_unavailable_only_if_nothing_was_written(
 
     async def main() -> None:
         ledger = SimLedger(cluster.engines)
-        await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG)
+        await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG_IDENTITY)
         before = cluster.engines.ledger.version
         setattr(cluster.engines.ledger.behaviour, fault, 1.0)
         with pytest.raises(error):
@@ -150,7 +150,7 @@ def test_timed_out_commit_arriving_after_a_takeover_is_fenced():
 
     async def main() -> None:
         engine, ledger, other = cluster.engines.ledger, SimLedger(cluster.engines), SimLedger(cluster.engines)
-        await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG)
+        await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG_IDENTITY)
         original_commit = engine.commit
 
         async def recording_commit(changes: Changes) -> None:
@@ -165,7 +165,7 @@ def test_timed_out_commit_arriving_after_a_takeover_is_fenced():
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(empty_batch(Term(epoch=1, revision=1)))
         engine.behaviour.slow = 0.0
-        await other.take_over(0, Term(epoch=1, revision=2), "you", LOG)
+        await other.take_over(0, Term(epoch=1, revision=2), "you", LOG_IDENTITY)
         await asyncio.sleep(50_000)
 
     run_on_cluster(cluster, main)
@@ -182,11 +182,11 @@ def test_failover_loses_only_unreplicated_commits():
     async def main() -> list[int]:
         engine, ledger = cluster.engines.ledger, SimLedger(cluster.engines)
         server, revisions = cluster.engines.servers["ledger"], []
-        await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG)
+        await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG_IDENTITY)
         for revision, lost in ((2, True), (3, False)):
             mark, server.replicated = engine.mark(), False
             with pytest.raises(Unavailable):
-                await ledger.take_over(0, Term(epoch=1, revision=revision), "me", LOG)
+                await ledger.take_over(0, Term(epoch=1, revision=revision), "me", LOG_IDENTITY)
             revisions.append(await revision_at(ledger))
             if lost:
                 engine.lose_since(mark)
@@ -211,10 +211,10 @@ def test_lagging_replica_honours_own_writes_barriers_and_monotonic_reads():
 
     async def main() -> list[int]:
         writer, reader = SimLedger(cluster.engines), SimLedger(cluster.engines)
-        await writer.take_over(0, Term(epoch=1, revision=1), "me", LOG)
+        await writer.take_over(0, Term(epoch=1, revision=1), "me", LOG_IDENTITY)
         await asyncio.sleep(10)
         cluster.engines.ledger.behaviour.behind_s = 5.0
-        await writer.take_over(0, Term(epoch=1, revision=2), "me", LOG)
+        await writer.take_over(0, Term(epoch=1, revision=2), "me", LOG_IDENTITY)
         revisions = []
         for ledger in (reader, writer):
             head = await ledger.head(0)

@@ -10,7 +10,7 @@ from itertools import islice
 
 import pytest
 
-from tests.support.simulator.operations import PLAYED_BY_CLIENTS, api_router
+from tests.support.simulator.operations import SIMULATED_OPERATIONS, api_router
 from veltrix.lab.simulator import errands
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.explore import (
@@ -28,7 +28,7 @@ PLAIN_SEED = next(seed for seed in seeds_with(["errands"], FIRST_ERRANDS_SEED) i
 """A seed that enables errands and only two other workload features."""
 
 
-def play_without_faults(monkeypatch, names):
+def run_errands_without_faults(monkeypatch, names):
     """Run the errands, sending every change twice.
 
     Return the step at which each incomplete errand stopped, and the violations.
@@ -47,7 +47,7 @@ def play_without_faults(monkeypatch, names):
 
 def test_every_step_succeeds_without_faults(monkeypatch):
     """Under faults a refusal is legal, so a broken errand would go unnoticed there."""
-    assert play_without_faults(monkeypatch, errands.script().errands) == ({}, [])
+    assert run_errands_without_faults(monkeypatch, errands.script().errands) == ({}, [])
 
 
 def test_operation_that_takes_effect_twice_is_reported(monkeypatch):
@@ -55,7 +55,7 @@ def test_operation_that_takes_effect_twice_is_reported(monkeypatch):
     monkeypatch.setattr(
         "veltrix.web.requests.HttpRequest.idempotency_key", idempotency_key_except_for_added_tickets
     )
-    _, complaints = play_without_faults(monkeypatch, ["added_guest"])
+    _, complaints = run_errands_without_faults(monkeypatch, ["added_guest"])
     assert complaints == ["errand added_guest took effect twice: registration.seats is 3, not 2"]
 
 
@@ -70,13 +70,13 @@ def test_invariants_hold_for_errands_under_faults(full: bool):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("feature", PLAYED_BY_CLIENTS)
+@pytest.mark.parametrize("feature", SIMULATED_OPERATIONS)
 def test_operations_without_an_errand_are_covered_by_other_clients(feature, monkeypatch):
-    """`PLAYED_BY_CLIENTS` lists those API operations by feature.
+    """`SIMULATED_OPERATIONS` lists those API operations by feature.
 
     Each must succeed at least once in 30 seeds.
     """
-    missing, router, meters = set(PLAYED_BY_CLIENTS[feature].split()), api_router(), NoMeters()
+    missing, router, meters = set(SIMULATED_OPERATIONS[feature].split()), api_router(), NoMeters()
 
     def record_response(route, method, status, _seconds):
         if status in (200, 201, 204):

@@ -15,12 +15,12 @@ import pytest
 from veltrix.lab.simulator.explore import Run, features_of, run, seeds_with
 
 SEEDS = [0, 4, 6]
-SECONDS = 8.0
+SIMULATED_S = 8.0
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_invariants_hold_under_seeded_faults(seed):
-    result = run(seed, SECONDS)
+    result = run(seed, SIMULATED_S)
     assert result.complaints == []
     assert result.requests > 30
     assert sum(result.reached.values()) > 1
@@ -44,4 +44,4 @@ def test_no_mail_is_lost_under_a_quota():
     """Seeds below 20,000 have no mail quota, so that their runs stay unchanged."""
     seed = next(seed for seed in seeds_with({"quotas"}) if "online" not in features_of(seed))
     assert seed >= 20_000
-    assert run(seed, SECONDS).complaints == []
+    assert run(seed, SIMULATED_S).complaints == []

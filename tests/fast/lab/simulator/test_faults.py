@@ -29,13 +29,13 @@ from veltrix.lab.simulator.plans import Plan
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.simulated import SITES
 
-KINDS = ("registration", "processing", "notification")
-NEEDS_WORK = {"late_writes", "stuck_write"}
+HOST_KINDS = ("registration", "processing", "notification")
+FAULTS_NEEDING_A_COMMIT = {"late_writes", "stuck_write"}
 """Faults that wait for a commit before they do anything, and there is nothing to commit here."""
 
 
 async def start_hosts(cluster: Cluster, per_kind: int = 2) -> None:
-    for kind in KINDS:
+    for kind in HOST_KINDS:
         for number in range(per_kind):
             cluster.ensure_running(cluster.add(f"{kind}-{number}", kind))
     await asyncio.sleep(5)
@@ -73,7 +73,7 @@ def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
             await FAULTS[name]().happen(context, Random(number))
         await asyncio.sleep(5)
         assert is_healthy(cluster)
-        assert name in NEEDS_WORK or context.reached[name]
+        assert name in FAULTS_NEEDING_A_COMMIT or context.reached[name]
 
     cluster.loop.run(main())
     cluster.loop.dispose()
@@ -139,7 +139,7 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
             return nemesis.broken
 
         broken = cluster.loop.run(main())
-        for kind in KINDS:
+        for kind in HOST_KINDS:
             healthy_hosts = [
                 host for host in cluster.hosts.values() if host.kind == kind and host.name not in broken
             ]
@@ -178,7 +178,7 @@ SWEEPS = (
     (0.3, 2.0, 0.3, (2,)),
 )
 """The settings of two sweeps. A sweep runs many seeds with the same settings."""
-SEEDS = 40
+SEEDS_PER_SWEEP = 40
 
 
 def rerun_with_sites(plan: Plan, sites: Iterable[str]) -> Run:
@@ -196,7 +196,10 @@ def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
     """
     known_runs = [(*sweep, seed) for *sweep, known_seeds in SWEEPS for seed in known_seeds]
     other_runs = [
-        (*sweep, seed) for *sweep, known_seeds in SWEEPS for seed in range(SEEDS) if seed not in known_seeds
+        (*sweep, seed)
+        for *sweep, known_seeds in SWEEPS
+        for seed in range(SEEDS_PER_SWEEP)
+        if seed not in known_seeds
     ]
     missed = set(REACHABLE)
     monkeypatch.setattr(plans, "RATE_PER_S", 30.0)

@@ -17,7 +17,7 @@ from veltrix.lab.simulator.explore import Sweep, explore
 BUDGET_S = 10.0
 BASE_SEED = 1_000_000
 SEEDS_MIN = 3
-SECONDS = 10.0
+SIMULATED_S = 10.0
 
 
 @pytest.mark.timeout(900)  # on a busy machine the last seed may take long; nothing is asserted about it
@@ -25,7 +25,7 @@ def test_seed_sweep_finds_no_violations(record_property, full: bool):
     base = int(time.time()) * 1_000 if full else BASE_SEED
     print("from seed", base)  # noqa: T201 - shown when this fails in any way
     sweep, deadline_s = Sweep(), time.monotonic() + (BUDGET_S if full else 0)
-    for result in explore(count(base), SECONDS):
+    for result in explore(count(base), SIMULATED_S):
         sweep.add(result)
         if sweep.failed or (sweep.runs >= SEEDS_MIN and time.monotonic() > deadline_s):
             break
@@ -33,6 +33,6 @@ def test_seed_sweep_finds_no_violations(record_property, full: bool):
     record_property("explored", summary)
     for result in sweep.failed:
         pytest.fail(
-            f"veltrix simulate replay {result.seed} --seconds {SECONDS:g}:\n"
+            f"veltrix simulate replay {result.seed} --seconds {SIMULATED_S:g}:\n"
             + "\n".join(result.complaints[:20])
         )

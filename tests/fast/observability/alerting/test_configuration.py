@@ -27,15 +27,15 @@ def test_grafana_provisioning_file_has_a_version_and_one_source(path: Path):
     assert source["type"] in ("prometheus", "file")
 
 
-TEXTS = st.text(st.characters(exclude_categories=["Cs", "Cc"]) | st.just("\n"), max_size=20)
-SCALARS = TEXTS | st.integers(-(10**9), 10**9) | st.booleans() | st.none()
-VALUES = st.recursive(
-    SCALARS,
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(TEXTS, inner, max_size=3),
+YAML_STRINGS = st.text(st.characters(exclude_categories=["Cs", "Cc"]) | st.just("\n"), max_size=20)
+YAML_SCALARS = YAML_STRINGS | st.integers(-(10**9), 10**9) | st.booleans() | st.none()
+YAML_VALUES = st.recursive(
+    YAML_SCALARS,
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(YAML_STRINGS, inner, max_size=3),
     max_leaves=8,
 )
 
 
-@given(st.dictionaries(TEXTS, VALUES, min_size=1, max_size=4))
+@given(st.dictionaries(YAML_STRINGS, YAML_VALUES, min_size=1, max_size=4))
 def test_generated_yaml_round_trips_through_pyyaml(document):
     assert yaml.safe_load(to_yaml(document)) == document

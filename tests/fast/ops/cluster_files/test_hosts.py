@@ -19,7 +19,7 @@ from veltrix.ops.cluster_files.topology import SERVICES
 from veltrix.ops.findings import Level
 from veltrix.ops.preflight.configuration import judge_configuration
 
-URL = '[http]\npublic_url = "https://example.org"\n'
+MINIMAL_SETTINGS = '[http]\npublic_url = "https://example.org"\n'
 
 
 @pytest.fixture
@@ -96,8 +96,8 @@ def test_generated_settings_are_fit_for_production(directory, tmp_path):
         (["a", "b", "c:22"], {}, "no host name"),
         (["a", "b", "../c"], {}, "no host name"),
         (NAMES, {"settings.toml": ""}, "http.public_url"),
-        (NAMES, {"settings.toml": f"{URL}port = 80"}, "http.port, which is generated"),
-        (NAMES, {"settings.toml": f"{URL}[smtp]\nport = 0"}, "smtp.port"),
+        (NAMES, {"settings.toml": f"{MINIMAL_SETTINGS}port = 80"}, "http.port, which is generated"),
+        (NAMES, {"settings.toml": f"{MINIMAL_SETTINGS}[smtp]\nport = 0"}, "smtp.port"),
         (NAMES, {"backup.conf": "repo1-path=/backups"}, r"\[global\]"),
         (NAMES, {"public.pem": "text"}, "certificate chain"),
     ],

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.machine_date
 
 
 @contextmanager
-def guarded_member() -> Iterator[str]:
+def member_requiring_login() -> Iterator[str]:
     """Run a fake member that returns its status only to the root user, and yield its address."""
 
     def authenticate(request: rpc_pb2.AuthenticateRequest, _: grpc.ServicerContext):
@@ -59,7 +59,7 @@ def guarded_member() -> Iterator[str]:
 
 
 async def test_the_status_is_read_with_the_configured_login():
-    with guarded_member() as address:
+    with member_requiring_login() as address:
         inspection = await inspect_etcd(EtcdSettings((address,), username="root", password="secret"))
     [server] = inspection.servers
     assert server.error == ""
@@ -72,7 +72,7 @@ async def test_a_member_that_hides_its_status_is_not_called_unusable():
     The inspection is rebuilt without its cluster-wide results, and `etcd_members` reports the empty member
     list.
     """
-    with guarded_member() as address:
+    with member_requiring_login() as address:
         inspection = await inspect_etcd(EtcdSettings((address,), username="veltrix", password="secret"))
     [server] = inspection.servers
     assert server.error == ""
@@ -82,6 +82,6 @@ async def test_a_member_that_hides_its_status_is_not_called_unusable():
 
 
 async def test_missing_login_is_reported_as_the_members_error():
-    with guarded_member() as address:
+    with member_requiring_login() as address:
         inspection = await inspect_etcd(EtcdSettings((address,)))
     assert "user name is empty" in inspection.servers[0].error

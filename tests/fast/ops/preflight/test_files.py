@@ -6,7 +6,7 @@ access.
 
 import pytest
 
-from tests.support.preflight.valid_config import FLAWLESS, describe_findings, load_valid_config
+from tests.support.preflight.valid_config import VALID_ENVIRONMENT, describe_findings, load_valid_config
 from veltrix.config import load
 from veltrix.ops.preflight.configuration import judge_files
 
@@ -15,7 +15,7 @@ from veltrix.ops.preflight.configuration import judge_files
 def test_configuration_with_a_password_must_be_private(tmp_path, mode):
     file = tmp_path / "veltrix.toml"
     file.write_text('[kafka]\nusername = "me"\npassword = "hunter2"\n', encoding="utf-8")
-    environ = {name: value for name, value in FLAWLESS.items() if "KAFKA_PASSWORD" not in name}
+    environ = {name: value for name, value in VALID_ENVIRONMENT.items() if "KAFKA_PASSWORD" not in name}
     file.chmod(mode)
     findings = list(judge_files(load(file, environ=environ)))
     assert describe_findings(findings, "readable_secret") == [

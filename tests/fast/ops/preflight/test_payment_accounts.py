@@ -25,7 +25,7 @@ from veltrix.ops.findings import State
 
 
 @pytest.fixture
-def double():
+def stripe_server():
     """Yield a fake Stripe server."""
     server = stripe.StripeDouble()
     yield server
@@ -70,8 +70,8 @@ async def sell(platform, stripe_server):
     await platform.public.post("/payment-notices/stripe/acme", content=body, headers=headers)
 
 
-async def test_signing_secret_is_verified_only_by_genuine_webhooks(double, monkeypatch):
-    results = await examine_account(double, monkeypatch, notice_secret="whsec_WRONG")
+async def test_signing_secret_is_verified_only_by_genuine_webhooks(stripe_server, monkeypatch):
+    results = await examine_account(stripe_server, monkeypatch, notice_secret="whsec_WRONG")
     assert results["notices for acme"][0] is State.SKIPPED
 
     async def sell_and_save(platform):
@@ -81,40 +81,42 @@ async def test_signing_secret_is_verified_only_by_genuine_webhooks(double, monke
             )
             return response.json()["notice_secret_check"]
 
-        await sell(platform, double)
+        await sell(platform, stripe_server)
         assert await save_and_get_secret_status() == "refused"
-        assert await save_and_get_secret_status(notice_secret=double.signing_secret) == "not_checked"
-        await sell(platform, double)
+        assert await save_and_get_secret_status(notice_secret=stripe_server.signing_secret) == "not_checked"
+        await sell(platform, stripe_server)
         await platform.public.post("/payment-notices/stripe/acme", content=b"junk")
         assert await save_and_get_secret_status() == "accepted"
-        double.signing_secret = "whsec_rolled"
-        await sell(platform, double)
+        stripe_server.signing_secret = "whsec_rolled"
+        await sell(platform, stripe_server)
 
-    results = await examine_account(double, monkeypatch, sell_and_save, notice_secret="whsec_WRONG")
+    results = await examine_account(stripe_server, monkeypatch, sell_and_save, notice_secret="whsec_WRONG")
     assert results["notices for acme"][0] is State.FAILED
 
 
-async def test_key_without_refund_permission_is_refused_and_reported(double, monkeypatch):
+async def test_key_without_refund_permission_is_refused_and_reported(stripe_server, monkeypatch):
 
     async def revoke_permission(platform):
-        double.read_only_resources = ("refunds",)
-        response = await platform.organizer.put("/v1/payment-account", json=double.account)
+        stripe_server.read_only_resources = ("refunds",)
+        response = await platform.organizer.put("/v1/payment-account", json=stripe_server.account)
         assert response.is_client_error and "rak_refunds_write" in response.text
 
-    state, message = (await examine_account(double, monkeypatch, revoke_permission))["Stripe account of acme"]
+    state, message = (await examine_account(stripe_server, monkeypatch, revoke_permission))[
+        "Stripe account of acme"
+    ]
     assert state is State.FAILED and "rak_refunds_write" in message
     assert "lacks a permission" in message
 
 
-async def test_lost_probe_response_does_not_block_saving(double):
+async def test_lost_probe_response_does_not_block_saving(stripe_server):
     """Saving an account probes the key's permissions. The server drops up to 20 responses."""
-    double.faults.extend([Fault.LOST] * 20)
-    adapter = Stripe(double.url)
+    stripe_server.faults.extend([Fault.LOST] * 20)
+    adapter = Stripe(stripe_server.url)
     async with running_platform(payment_providers={"stripe": adapter}) as platform:
-        response = await platform.organizer.put("/v1/payment-account", json=double.account)
+        response = await platform.organizer.put("/v1/payment-account", json=stripe_server.account)
     await adapter.close_connections()
     assert response.is_success, response.text
-    assert len(double.faults) < 20
+    assert len(stripe_server.faults) < 20
 
 
 async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch):
@@ -144,32 +146,34 @@ async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch)
             await providers["mollie"].close_connections()
 
 
-async def test_working_account_passes_all_checks(double, monkeypatch):
-    results = await examine_account(double, monkeypatch, lambda platform: sell(platform, double))
+async def test_working_account_passes_all_checks(stripe_server, monkeypatch):
+    results = await examine_account(
+        stripe_server, monkeypatch, lambda platform: sell(platform, stripe_server)
+    )
     assert {state for state, _ in results.values()} == {State.OK}
     assert list(results) == ["Stripe account of acme", "webhook of acme", "notices for acme"]
     assert "for real payments" in results["Stripe account of acme"][1]
 
 
-async def test_bad_webhook_endpoint_and_missing_secret_are_reported(double, monkeypatch):
-    double.read_only_resources = ("webhook_endpoints",)
-    double.endpoint_status = "disabled"
-    results = await examine_account(double, monkeypatch, notice_secret="")
+async def test_bad_webhook_endpoint_and_missing_secret_are_reported(stripe_server, monkeypatch):
+    stripe_server.read_only_resources = ("webhook_endpoints",)
+    stripe_server.endpoint_status = "disabled"
+    results = await examine_account(stripe_server, monkeypatch, notice_secret="")
     assert (results["webhook of acme"][0], results["notices for acme"][0]) == (State.FAILED, State.FAILED)
     assert "disabled" in results["webhook of acme"][1]
-    double.endpoint = "http://elsewhere.example/"
-    assert "has none for" in (await examine_account(double, monkeypatch))["webhook of acme"][1]
+    stripe_server.endpoint = "http://elsewhere.example/"
+    assert "has none for" in (await examine_account(stripe_server, monkeypatch))["webhook of acme"][1]
 
 
-async def test_unavailable_provider_fails_the_check(double, monkeypatch):
+async def test_unavailable_provider_fails_the_check(stripe_server, monkeypatch):
     check = Stripe.check
 
     async def check_then_fail(provider, account):
         try:
             return await check(provider, account)
         finally:
-            double.answer = lambda _: (503, {})
+            stripe_server.answer = lambda _: (503, {})
 
     monkeypatch.setattr(Stripe, "check", check_then_fail)
-    state, message = (await examine_account(double, monkeypatch))["Stripe account of acme"]
+    state, message = (await examine_account(stripe_server, monkeypatch))["Stripe account of acme"]
     assert state is State.FAILED and "does not answer" in message

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.postgres import FLAWLESS, STANDBY, postgres_findings
+from tests.support.preflight.postgres import STANDBY, VALID_PRIMARY, postgres_findings
 from tests.support.preflight.valid_config import codes
 from veltrix.ops.preflight.postgres import judge_postgres
 
@@ -24,20 +24,23 @@ def test_every_synchronous_standby_names_syntax_is_parsed(names):
 
 def test_each_server_flaw_is_reported():
     assert codes(judge_postgres([STANDBY], "ledger")) == {"postgres_primary"}
-    two_primaries = [FLAWLESS, replace(FLAWLESS, address="pg-2:5432")]
+    two_primaries = [VALID_PRIMARY, replace(VALID_PRIMARY, address="pg-2:5432")]
     assert codes(judge_postgres(two_primaries, "ledger")) == {"postgres_primary"}
-    assert codes(postgres_findings(replace(FLAWLESS, version=14))) == {"postgres_version"}
-    assert codes(postgres_findings(replace(FLAWLESS, clock_ahead_s=-2.0, clock_slack_s=0.1))) == {
+    assert codes(postgres_findings(replace(VALID_PRIMARY, version=14))) == {"postgres_version"}
+    assert codes(postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=-2.0, clock_slack_s=0.1))) == {
         "clock_skew"
     }
-    assert codes(postgres_findings(replace(FLAWLESS, clock_ahead_s=2.0, clock_slack_s=1.5))) == set()
-    assert codes(postgres_findings(replace(FLAWLESS, weak_rules=("host all all 10.0.0.0/8 trust",)))) == {
-        "postgres_weak_login"
+    assert codes(postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=2.0, clock_slack_s=1.5))) == set()
+    assert codes(
+        postgres_findings(replace(VALID_PRIMARY, weak_rules=("host all all 10.0.0.0/8 trust",)))
+    ) == {"postgres_weak_login"}
+    assert codes(postgres_findings(replace(VALID_PRIMARY, standbys=()))) == {
+        "single_replica",
+        "sync_standbys",
     }
-    assert codes(postgres_findings(replace(FLAWLESS, standbys=()))) == {"single_replica", "sync_standbys"}
 
 
 def test_skew_beyond_the_log_time_tolerance_is_a_danger():
     """Command timestamps tolerate clocks that differ by up to 5 s."""
-    (finding,) = postgres_findings(replace(FLAWLESS, clock_ahead_s=9.0))
+    (finding,) = postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=9.0))
     assert (finding.level.value, finding.value) == ("danger", "9.0 s ahead of this machine's")

@@ -26,13 +26,13 @@ async def test_only_the_stalled_partition_is_reported():
     async def advancing_head(partition: int) -> Any:
         harness.ledger.head = original_head
         if partition == 2:  # advances by one record per poll
-            await decide_one(harness, partition)
+            await process_next_record(harness, partition)
         current_head = await original_head(partition)
         harness.ledger.head = advancing_head
         return current_head
 
     harness.ledger.head = advancing_head
-    stalled = await find_stalled_partitions(harness.log, harness.ledger, look_s=0)
+    stalled = await find_stalled_partitions(harness.log, harness.ledger, poll_interval_s=0)
     assert stalled == [StalledPartition(partition=1, offset=0, waiting=POLL_COUNT + 5)]
     [result] = judge_progress(stalled)
     assert result.state is State.FAILED
@@ -40,7 +40,7 @@ async def test_only_the_stalled_partition_is_reported():
     assert "veltrix record skip 1 0" in result.remedy
 
 
-async def decide_one(harness: ProcessingHarness, partition: int) -> None:
+async def process_next_record(harness: ProcessingHarness, partition: int) -> None:
     """Advance the partition by one record."""
     head = await harness.ledger.take_over(partition, Term(epoch=1, revision=1), "owner", harness.log.identity)
     await skip_record(harness.log, harness.ledger, partition, head.next_offset, "")
@@ -48,5 +48,5 @@ async def decide_one(harness: ProcessingHarness, partition: int) -> None:
 
 async def test_idle_partitions_pass_without_waiting():
     harness = ProcessingHarness(partitions=3)
-    stalled = await find_stalled_partitions(harness.log, harness.ledger, look_s=3_600)
+    stalled = await find_stalled_partitions(harness.log, harness.ledger, poll_interval_s=3_600)
     assert [result.state for result in judge_progress(stalled)] == [State.OK]

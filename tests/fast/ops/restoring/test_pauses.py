@@ -16,7 +16,7 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
 
 
-async def status(shop, event):
+async def event_status(shop, event):
     return (await shop.get(f"/v1/events/{event}"))["status"]
 
 
@@ -30,13 +30,13 @@ async def test_only_the_event_with_a_lost_payment_is_paused(provider):
         report = await shop.restore(backup, pauses=True)
         assert {item.kind for item in report.open_items} == {"unknown_payment", "paused_sales"}
         await shop.start()
-        assert (await status(shop, shop.event), await status(shop, other)) == ("closed", "open")
+        assert (await event_status(shop, shop.event), await event_status(shop, other)) == ("closed", "open")
         browser = await signed_in(shop.platform, shop._members)
         assert "Paused sales" in await browser.open("/console/restore")
         form = {"csrf": browser.hidden_fields()["csrf"], "resume_sales": shop.event}
         await browser.client.post("/console/restore", data=form)
         assert "Mark as done" in await browser.open("/console/restore")
-        assert await status(shop, shop.event) == "open"
+        assert await event_status(shop, shop.event) == "open"
 
 
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
@@ -51,12 +51,15 @@ async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
         await shop.start()
         for buyer in buyers:
             await shop.pay(buyer)
-            assert (await status(shop, shop.event), await status(shop, other)) == ("closed", "open")
+            assert (await event_status(shop, shop.event), await event_status(shop, other)) == (
+                "closed",
+                "open",
+            )
             assert "paused_sales" in await shop.tasks()
             await shop.post("/v1/restore/resolve", resume_sales=[shop.event])
             await shop.platform.service.base.stores.unaccounted.compare_again("acme", shop.clock.now_ms())
             await shop.settle()
-            assert await status(shop, shop.event) == "open"
+            assert await event_status(shop, shop.event) == "open"
 
 
 @in_simulated_time
@@ -74,7 +77,7 @@ async def test_organizer_can_add_a_lost_buyer_while_public_sales_are_paused():
         await shop.settle_item(item, "assign", registration=added.id)
         await shop.settle()
         assert (await shop.balance(added), shop.refunds(lost)) == (("confirmed", 2500), [])
-        assert await status(shop, shop.event) == "closed"
+        assert await event_status(shop, shop.event) == "closed"
 
 
 @in_simulated_time
@@ -86,7 +89,7 @@ async def test_sales_are_paused_if_the_provider_is_unreachable():
         assert (await shop.get("/v1/restore"))["paused_sales"] == [shop.event]
         await shop.post("/v1/restore/resolve", keep_closed=[shop.event])
         assert (await shop.get("/v1/restore"))["paused_sales"] == []
-        assert await status(shop, shop.event) == "closed"
+        assert await event_status(shop, shop.event) == "closed"
 
 
 @in_simulated_time

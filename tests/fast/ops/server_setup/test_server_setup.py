@@ -16,8 +16,8 @@ from veltrix.ops.server_setup import litestream
 from veltrix.ops.server_setup.settings import plan_settings
 from veltrix.ports.errors import Mismatch, Unavailable
 
-SERVER = "tickets.example.org", "you@example.org"
-MAIL = {"smtp.host": "mail.example.org", "smtp.username": "tickets@example.org", "smtp.port": "2525"}
+DOMAIN_AND_EMAIL = "tickets.example.org", "you@example.org"
+SMTP_SETTINGS = {"smtp.host": "mail.example.org", "smtp.username": "tickets@example.org", "smtp.port": "2525"}
 
 
 def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
@@ -25,7 +25,7 @@ def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
     own_lines = ["[http] # ours", 'public_url = "https://example.org"', "port = 9000"]
     file.write_text("\n".join(own_lines))
 
-    change = plan_settings(file, *SERVER, MAIL)
+    change = plan_settings(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS)
     file.write_text(change.text)
     change.passwords["smtp"].write_text("secret\n")
 
@@ -35,9 +35,9 @@ def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
     assert (config.smtp.port, config.smtp.password.reveal(), config.alerts.mail_to) == (
         2525,
         "secret",
-        SERVER[1],
+        DOMAIN_AND_EMAIL[1],
     )
-    assert plan_settings(file, *SERVER, MAIL).text == change.text
+    assert plan_settings(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS).text == change.text
 
 
 def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_path):
@@ -46,10 +46,10 @@ def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_pa
     """
     file = tmp_path / "veltrix.toml"
     with pytest.raises(ConfigError, match="access_key_id"):
-        plan_settings(file, *SERVER, {"replica.url": "s3://bucket/tickets"})
+        plan_settings(file, *DOMAIN_AND_EMAIL, {"replica.url": "s3://bucket/tickets"})
     file.write_text("http.port = 9000")
     with pytest.raises(Mismatch, match="public_url"):
-        plan_settings(file, *SERVER, {})
+        plan_settings(file, *DOMAIN_AND_EMAIL, {})
 
 
 def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeypatch):

@@ -142,7 +142,7 @@ async def test_payments_are_recorded_once_after_a_crash_mid_chunk(monkeypatch):
             assert view["payment"]["paid_minor"] == 1000
 
 
-WORKSHOPS = {
+EVENT_WITH_WORKSHOPS = {
     "pools": [{"key": "main", "capacity": 9}, {"key": "rust", "capacity": 2}, {"key": "go", "capacity": 9}],
     "categories": [
         {"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}},
@@ -180,7 +180,7 @@ async def preview_workshop_action(platform, event, **params):
 
 async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
     async with running_platform() as platform:
-        event = await platform.open_event(**WORKSHOPS)
+        event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
         ids = await register_for_workshop(platform, event, "Ada", "Bob", "Cleo")
         await platform.register(event, person("Dan"))
         job = await preview_workshop_action(platform, event, action="cancel_tickets")
@@ -200,7 +200,7 @@ async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
 
 async def test_moving_workshop_tickets_applies_the_new_price():
     async with running_platform() as platform:
-        event = await platform.open_event(**WORKSHOPS)
+        event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
         ids = await register_for_workshop(platform, event, "Ada", "Bob")
         job = await preview_workshop_action(platform, event, action="move_tickets", to="go")
         assert job["give_back_minor"] == 2000  # two refunds of the €10 difference
@@ -215,7 +215,7 @@ async def test_moving_workshop_tickets_applies_the_new_price():
 
 async def test_invalid_source_or_target_ticket_type_is_refused():
     async with running_platform() as platform:
-        event = await platform.open_event(**WORKSHOPS)
+        event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
         for params, field in (
             ({"action": "cancel_tickets", "category": "java"}, "/category"),
             ({"action": "move_tickets", "category": "rust", "to": "std"}, "/to"),
@@ -240,7 +240,7 @@ async def test_a_stopped_job_keeps_no_search_terms():
 async def test_pinned_rules_refuse_jobs_that_the_previous_release_cannot_run(monkeypatch):
     """Rules version 10 permits a rollback to release 0.7.0, which would have to run these jobs."""
     async with running_platform(rules_version=10) as platform:
-        event = await platform.open_event(**WORKSHOPS)
+        event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
         job = await preview_workshop_action(platform, event, action="cancel_tickets")
         assert job["order"]["people"]["status"] == "confirmed,held,waitlisted"

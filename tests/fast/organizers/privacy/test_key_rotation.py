@@ -3,7 +3,7 @@ payer.
 
 Deleting form answers or erasing an attendee re-encrypts the remaining data and destroys the old key.
 `vault_audit` counts the items that can still be decrypted, and `refund_client.owed()` lists the pending bank
-refunds. `IBAN` and `OTHER` are two account numbers.
+refunds. `IBAN` and `OTHER_IBAN` are two account numbers.
 """
 
 from unittest.mock import AsyncMock
@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from tests.support.payments.questions import StatementImporter
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS
 from tests.support.platform import person, running_platform
 from tests.support.processing.keys import erase, vault_audit
@@ -86,19 +86,19 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
         refund_file_path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
         await send(platform, "POST", f"{refund_file_path}/sent")
         await send(platform, "POST", f"{refund_file_path}/returned", {"transfer": 1})
-        entered = {"account_holder": "Ada", "iban": OTHER}
+        entered = {"account_holder": "Ada", "iban": OTHER_IBAN}
         await send(platform, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
         file, stored = await refund_client.make(), await platform.ledger.registration(ada["id"])
-        for iban in (IBAN, OTHER):
+        for iban in (IBAN, OTHER_IBAN):
             account = BankAccount("Ada", iban)
-            await accounts.save_for_registration("acme", stored, account, 1, entered=iban == OTHER)
+            await accounts.save_for_registration("acme", stored, account, 1, entered=iban == OTHER_IBAN)
         before, audited = await bank_details(platform), await vault_audit(platform).run()
         assert [len(records) for records in before] == [5, 2]
 
         await delete_answers(platform, refund_client.event)
 
         assert await bank_details(platform) == before
-        assert await refund_client.transfers(file) == [(OTHER, "25.00")]
+        assert await refund_client.transfers(file) == [(OTHER_IBAN, "25.00")]
         assert await vault_audit(platform).run() == audited == VaultReport(decrypted=10)
         await erase(platform, refund_client.event, "ada@example.org")
         assert await vault_audit(platform).run() == VaultReport(erased=10)
@@ -145,7 +145,7 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
 
         async def write_and_destroy(key_ids):
             if old_key in key_ids:
-                await accounts.save_paying("acme", "late", old_key, ImportedTransfer("Ada", OTHER), 1)
+                await accounts.save_paying("acme", "late", old_key, ImportedTransfer("Ada", OTHER_IBAN), 1)
             return await destroy(key_ids)
 
         monkeypatch.setattr(platform.vault, "destroy", write_and_destroy)
@@ -154,6 +154,6 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
         else:
             await erase(platform, refund_client.event, BO["email"])
         assert not await platform.vault.existing([old_key])
-        assert await accounts.paying("acme", ["late"]) == {"late": BankAccount("Ada", OTHER)}
+        assert await accounts.paying("acme", ["late"]) == {"late": BankAccount("Ada", OTHER_IBAN)}
         await erase(platform, refund_client.event, "ada@example.org")
         assert await accounts.paying("acme", ["late"]) == {}

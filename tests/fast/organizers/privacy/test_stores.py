@@ -45,7 +45,7 @@ from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.encoding.wire import decode_command
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.access import Scope
-from veltrix.ports.notification.notices import OPEN, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import OPEN, NoticeFilter, NoticeStatus
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.server.wiring.personal_data import personal_data_stores
 from veltrix.site.tickets.wallet_updates import WalletPassSerial
@@ -55,7 +55,7 @@ SOURCE = Path(veltrix.__file__).parent
 ONLY_IDS = "has only ids, amounts, times and states"
 OF_ORGANIZERS = "is about organizers, their members, or what they offer"
 IN_LEDGER = "is encrypted with the keys that an erasure destroys, and exported from the ledger"
-WITHOUT_ATTENDEES_DATA = {
+EXEMPT_STORES_BY_REASON = {
     ONLY_IDS: """
         provider_row provider_statement account_check payment_account_ids
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
@@ -101,10 +101,10 @@ PAYING_IBAN, ENTERED_IBAN, BOB_IBAN = (
     "DE31370400440000000666",
     "FR1420041010050500013M02606",
 )
-EMAIL, NEW_EMAIL, PHONE = "zenobia@example.org", "palmyra@example.net", "phone-of-the-queen"
-TRACES = ("zenobia", "palmyra", PAYING_IBAN.lower(), ENTERED_IBAN.lower(), PHONE)
+EMAIL, NEW_EMAIL, WALLET_DEVICE = "zenobia@example.org", "palmyra@example.net", "phone-of-the-queen"
+ZENOBIA_MARKERS = ("zenobia", "palmyra", PAYING_IBAN.lower(), ENTERED_IBAN.lower(), WALLET_DEVICE)
 """Strings that reveal Zenobia's data wherever they occur."""
-REFERENCE = "cash from Zenobia"
+RETAINED_PAYMENT_REFERENCE = "cash from Zenobia"
 """A payment reference typed by the organizer. An erasure keeps it, and reports that it did."""
 
 
@@ -134,7 +134,7 @@ def test_every_kind_of_record_and_every_table_is_accounted_for():
     service = Platform().service
     stores = personal_data_stores(service.base, service.features)
     registered = [kind for store in stores for kind in store.kinds]
-    declared = " ".join(WITHOUT_ATTENDEES_DATA.values()).split()
+    declared = " ".join(EXEMPT_STORES_BY_REASON.values()).split()
     assert sorted([*registered, *declared]) == sorted({*record_kinds(), *tables()})
 
 
@@ -187,7 +187,7 @@ async def readable_data(platform, mailbox, events):
             decrypted = decrypt_secret(action.payload, b"t" * 32, action.organizer, action.kind)
             recipient, content = msgspec.msgpack.decode(decrypted)
             stored["direct mails"] = f"{stored.get('direct mails', '')} {recipient} {mail_text(content)}"
-    return {place: text.replace(REFERENCE, "").lower() for place, text in stored.items()}
+    return {place: text.replace(RETAINED_PAYMENT_REFERENCE, "").lower() for place, text in stored.items()}
 
 
 def places_with(stored, *traces):
@@ -214,7 +214,7 @@ async def add_phone(platform, registration, device):
     await wallets.add_phone(content, device, f"token of {device}")
 
 
-async def buy_everything(platform, provider, event):
+async def create_personal_data(platform, provider, event):
     """Create every kind of personal data for Zenobia, and some for others. Return her links by scenario."""
     bank, organizer = BankOffice(platform, event), platform.organizer
     (refunded, refunded_link), (passed_on, giver_link) = [
@@ -230,7 +230,7 @@ async def buy_everything(platform, provider, event):
     )
     assert (await bank.make())["id"]
 
-    paid = {"amount_minor": 2500, "reference": REFERENCE}
+    paid = {"amount_minor": 2500, "reference": RETAINED_PAYMENT_REFERENCE}
     await successful_json(organizer.post(f"/v1/registrations/{passed_on['id']}/payments", json=paid))
     await request_invoice(platform, giver_link, ADDRESS)
     await successful_json(
@@ -244,7 +244,7 @@ async def buy_everything(platform, provider, event):
     provider.pay(payment)
     await send_payment_webhook(platform, payment)
     await wait_for_status(platform, online["id"], "confirmed")
-    await add_phone(platform, online, PHONE)
+    await add_phone(platform, online, WALLET_DEVICE)
     note = {"text": "Zenobia wants a throne"}
     await successful_json(organizer.patch(f"/v1/registrations/{online['id']}/note", json=note))
     await successful_json(
@@ -286,7 +286,7 @@ async def wait_until_all_sent(platform):
         return (
             await platform.notices.position(0) == head.next_seq - 1
             and (await platform.notices.progress()).seq == actions
-            and not await platform.notices.search(Wanted(statuses=OPEN, kind="letter"), None, 1)
+            and not await platform.notices.search(NoticeFilter(statuses=OPEN, kind="letter"), None, 1)
             and not counts.get(NoticeStatus.ATTEMPTING)
         )
 
@@ -314,26 +314,37 @@ async def test_all_data_of_a_person_is_exported_and_erased():
         mail_harness = MailOffice(platform, event)
         await mail_harness.notification.start()
         try:
-            links = await buy_everything(platform, provider, event)
+            links = await create_personal_data(platform, provider, event)
             course, pass_events = await book_course_and_visit(platform)
             events = [event, *course, *pass_events]
             await check_exports(platform, events, links)
             await wait_until_all_sent(platform)
-            assert places_with(await readable_data(platform, mail_harness.mailbox, events), *TRACES) >= {
-                *events, "spool", "direct mails", "note", "paying-account", "entered-account", "refund-file",
-                "payment-question", "payment-dismissed", "wallet-pass", "wallet-phone",
-            }  # fmt: skip
+            assert places_with(
+                await readable_data(platform, mail_harness.mailbox, events), *ZENOBIA_MARKERS
+            ) >= {
+                *events,
+                "spool",
+                "direct mails",
+                "note",
+                "paying-account",
+                "entered-account",
+                "refund-file",
+                "payment-question",
+                "payment-dismissed",
+                "wallet-pass",
+                "wallet-phone",
+            }
 
             erased = await erase(platform, event)
             assert len(erased["kept_invoices"]) == 1
-            assert [kept["reference"] for kept in erased["kept_references"]] == [REFERENCE]
+            assert [kept["reference"] for kept in erased["kept_references"]] == [RETAINED_PAYMENT_REFERENCE]
             assert {*(await erase(platform, course[1]))["other_events"]} == {*course} - {course[1]}
             assert (await erase(platform, pass_events[1]))["other_events"] == pass_events[:1]
             await wait_until_all_sent(platform)
             stored = await readable_data(platform, mail_harness.mailbox, events)
         finally:
             await mail_harness.notification.stop()
-        assert places_with(stored, *TRACES) == set()
+        assert places_with(stored, *ZENOBIA_MARKERS) == set()
         assert places_with(stored, BOB_IBAN) >= {"paying-account", "refund-file", "payment-question"}
         assert places_with(stored, "phone-of-dora") == {"wallet-pass", "wallet-phone"}
         assert event in places_with(stored, "cleo@")
@@ -357,7 +368,7 @@ async def check_exports(platform, events, links):
     accounts = [("payment", PAYING_IBAN), ("entered", ENTERED_IBAN), ("refund_file", ENTERED_IBAN)]
     assert [(account["origin"], account["iban"]) for account in export["bank_accounts"]] == accounts
     assert sorted(payment["amount_minor"] for payment in export["unmatched_payments"]) == [777, 999]
-    assert [phone["device"] for phone in export["wallet_devices"]] == [PHONE]
+    assert [phone["device"] for phone in export["wallet_devices"]] == [WALLET_DEVICE]
     assert sorted(mail["email"] for mail in export["mails"]) == [NEW_EMAIL, EMAIL, EMAIL]
     assert not [link for link in links.values() if link in str(export)]
 
@@ -368,9 +379,13 @@ async def check_exports(platform, events, links):
     assert link_exports["refunded"]["bank_accounts"] == export["bank_accounts"]
     assert link_exports["refunded"]["unmatched_payments"] == export["unmatched_payments"]
     assert link_exports["online"]["wallet_devices"] == export["wallet_devices"]
-    assert [payment["reference"] for payment in link_exports["passed on"]["payments"]] == [REFERENCE]
+    assert [payment["reference"] for payment in link_exports["passed on"]["payments"]] == [
+        RETAINED_PAYMENT_REFERENCE
+    ]
     assert link_exports["passed on"]["events"][0]["invoices"] == by_event[events[0]]["invoices"]
-    assert not re.search(f"{PAYING_IBAN}|{NEW_EMAIL}|throne|{REFERENCE}", str(link_exports["online"]))
+    assert not re.search(
+        f"{PAYING_IBAN}|{NEW_EMAIL}|throne|{RETAINED_PAYMENT_REFERENCE}", str(link_exports["online"])
+    )
     assert not re.search(f"Bob|Cleo|Dora|phone-of-dora|{BOB_IBAN}", str([export, link_exports]))
     for link in links.values():
         page = await platform.public.get(f"/r/{link}/details", follow_redirects=True)
@@ -416,7 +431,7 @@ async def test_an_entered_iban_shows_nobody_elses_payments():
             assert (await successful_json(platform.organizer.get(path)))["unmatched_payments"] == []
 
 
-async def names_on(platform, events):
+async def count_zenobia_mentions(platform, events):
     """Return how often Zenobia's address occurs in each event's registrations."""
     rows = [
         (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -433,11 +448,11 @@ async def test_a_guest_is_erased_on_all_dates_of_the_booking():
         for date in body["dates"]:
             date["seats"] = [{"category": "std", "attendee": {"name": "Zenobia", "email": EMAIL}}]
         await successful_json(book_dates(platform, body))
-        assert all(await names_on(platform, course))
+        assert all(await count_zenobia_mentions(platform, course))
         await erase(platform, course[0])
 
         async def is_erased():
-            return not any(await names_on(platform, course))
+            return not any(await count_zenobia_mentions(platform, course))
 
         await eventually(is_erased)
         assert "ada@" in (await platform.organizer.get(f"/v1/events/{course[-1]}/registrations")).text
@@ -457,7 +472,11 @@ async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent()
         assert (first["other_events"], again) == ([events[1]], first)
 
         async def only_the_last_is_left():
-            return [bool(count) for count in await names_on(platform, events)] == [False, False, True]
+            return [bool(count) for count in await count_zenobia_mentions(platform, events)] == [
+                False,
+                False,
+                True,
+            ]
 
         await eventually(only_the_last_is_left)
 
@@ -471,4 +490,4 @@ async def test_erasure_skips_and_counts_dates_that_the_caller_cannot_access():
         path = f"/v1/events/{course[0]}/erasures"
         erased = await successful_json(platform.client(secret).post(path, json={"email": EMAIL}))
         assert (erased["other_events"], erased["inaccessible_events"]) == ([course[1]], len(course) - 2)
-        assert all(await names_on(platform, course[2:]))
+        assert all(await count_zenobia_mentions(platform, course[2:]))

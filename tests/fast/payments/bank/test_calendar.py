@@ -17,19 +17,20 @@ from tests.support.tasks.causes import starting_in
 from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
 DAY_MINUTES = 24 * 60
-CALENDAR = TERMS | {"transfers_in_time": True, "transfer_grace_days": 7}
+DEADLINE_SETTINGS = TERMS | {"transfers_in_time": True, "transfer_grace_days": 7}
 
 
 async def _read(shop, order):
     return (await shop.get(f"/v1/registrations/{order['id']}"))["registration"]
 
 
-def _payment(order, day="2031-03-06", amount="25.00"):
+def _payment_row(order, day="2031-03-06", amount="25.00"):
     return f"{day},{amount},Ada,,{order['payment']['reference']}"
 
 
 @pytest.mark.parametrize(
-    ("hours", "settings", "is_offered"), [(71, CALENDAR, False), (73, CALENDAR, True), (1, TERMS, True)]
+    ("hours", "settings", "is_offered"),
+    [(71, DEADLINE_SETTINGS, False), (73, DEADLINE_SETTINGS, True), (1, TERMS, True)],
 )
 @in_simulated_time
 async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_offered):
@@ -55,7 +56,7 @@ async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due,
     async with restorable_shop() as shop:
         start = {"time_zone": "UTC", "starts_at": starting_in(shop, days=days)["starts_at"][:11] + "10:00"}
         order = await order_by_transfer(
-            shop.platform, await shop.platform.open_event(**CALENDAR, **start), "Ada"
+            shop.platform, await shop.platform.open_event(**DEADLINE_SETTINGS, **start), "Ada"
         )
         assert due in order["hold_deadline"]
         notices = await notices_of(shop.platform)
@@ -84,10 +85,10 @@ async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, 
     Only a statement with a row after 14 March shows that his money is missing. Future dates and files with an
     unreadable amount prove nothing.
     """
-    async with restorable_shop(**CALENDAR) as shop:
+    async with restorable_shop(**DEADLINE_SETTINGS) as shop:
         ada, bob = [await order_by_transfer(shop.platform, shop.event, name) for name in ("Ada", "Bob")]
         await advance_to_task_review(12 * DAY_MINUTES)
-        importer, file = StatementImporter(shop.platform), statement(_payment(ada), *rows)
+        importer, file = StatementImporter(shop.platform), statement(_payment_row(ada), *rows)
         preview = await importer.send(file, "?dry_run=true")
         assert preview["summary"].get("released", 0) == (status == "expired")
         assert (await tasks_of_kind(shop, "transfers_overdue"))[0]["count"] == 2
@@ -98,12 +99,12 @@ async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, 
 @in_simulated_time
 async def test_a_statement_of_another_account_and_an_extension_keep_the_reservation():
     """Neither bank statement covers the reservation's current deadline on its account."""
-    async with restorable_shop(**CALENDAR) as shop:
+    async with restorable_shop(**DEADLINE_SETTINGS) as shop:
         other = {"transfer": {"account_holder": "Acme", "iban": "GB82WEST12345698765432"}}
         bob = await order_by_transfer(shop.platform, await shop.platform.open_event(payment=other), "Bob")
         ada = await order_by_transfer(shop.platform, shop.event, "Ada")
         await advance_to_task_review(12 * DAY_MINUTES)
-        await StatementImporter(shop.platform).send(statement(_payment(bob, "2031-03-15")))
+        await StatementImporter(shop.platform).send(statement(_payment_row(bob, "2031-03-15")))
         await shop.post(f"/v1/registrations/{ada['id']}/extend", ttl_s=3600)
         await StatementImporter(shop.platform, shop.event).send(statement("2031-03-15,9.00,Shop,,Rent"))
         assert (await _read(shop, ada))["status"] == "held"
@@ -112,7 +113,7 @@ async def test_a_statement_of_another_account_and_an_extension_keep_the_reservat
 @pytest.mark.parametrize("is_taken", [False, True])
 @in_simulated_time
 async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken):
-    async with restorable_shop(**CALENDAR, pools=[{"key": "main", "capacity": 1}]) as shop:
+    async with restorable_shop(**DEADLINE_SETTINGS, pools=[{"key": "main", "capacity": 1}]) as shop:
         created = (await shop.platform.register(shop.event, person(payment="transfer"))).json()
         ada = created["registration"]
         await advance_to_task_review(11 * DAY_MINUTES)
@@ -126,7 +127,7 @@ async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken
         assert (await _read(shop, ada))["status"] == "expired"
         if is_taken:
             await order_by_transfer(shop.platform, shop.event, "Bob")
-        await StatementImporter(shop.platform).send(statement(_payment(ada)))
+        await StatementImporter(shop.platform).send(statement(_payment_row(ada)))
         await advance_to_task_review()
         assert (await _read(shop, ada))["status"] == ("expired" if is_taken else "confirmed")
         assert len(await tasks_of_kind(shop, "refunds")) == is_taken
@@ -136,9 +137,9 @@ async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken
 async def test_an_addon_has_a_grace_period_of_its_own():
     """Releasing the add-on leaves the ticket valid."""
     meal = {"key": "meal", "title": "Meal", "price": {"amount_minor": 900}, "addon_to": [], "pools": ["main"]}
-    async with restorable_shop(**CALENDAR, categories=[*EVENT["categories"], meal]) as shop:
+    async with restorable_shop(**DEADLINE_SETTINGS, categories=[*EVENT["categories"], meal]) as shop:
         ada = await order_by_transfer(shop.platform, shop.event, "Ada")
-        await StatementImporter(shop.platform).send(statement(_payment(ada, "2031-03-04")))
+        await StatementImporter(shop.platform).send(statement(_payment_row(ada, "2031-03-04")))
         await shop.post(f"/v1/registrations/{ada['id']}/addons", seat=1, category="meal")
         await advance_to_task_review(12 * DAY_MINUTES)
         assert "overdue_since" in await _read(shop, ada)
@@ -180,7 +181,7 @@ async def test_late_course_booking_is_due_before_the_first_day_a_transfer_can_re
     """
     days = {"starts_at": "2031-03-05T18:00", "ends_at": "2031-03-05T20:00", "rule": "FREQ=WEEKLY;COUNT=3"}
     times = {"starts_at": days["starts_at"], "ends_at": "2031-03-19T20:00"}
-    async with restorable_shop(**CALENDAR, **times, days=days) as shop:
+    async with restorable_shop(**DEADLINE_SETTINGS, **times, days=days) as shop:
         await advance_to_task_review(7 * DAY_MINUTES)
         assert "03-18T17:00" in (await order_by_transfer(shop.platform, shop.event, "Ada"))["hold_deadline"]
         await advance_to_task_review(6 * DAY_MINUTES)

@@ -8,7 +8,7 @@ refund file).
 import pytest
 
 from tests.support.payments.questions import StatementImporter
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import person
 from tests.support.series.course_transfers import invoicing_platform, reference_on
@@ -87,9 +87,9 @@ async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
         await platform.start_processing()
         await platform.wait_for_rules_adoption()
         assert reference_on(await page(platform, bos_page)) == ada["payment"]["reference"]
-        await refund_client.import_transfer(ada, OTHER, 25, "Bo")
+        await refund_client.import_transfer(ada, OTHER_IBAN, 25, "Bo")
         await refund_client.refund(ada)
-        assert await refund_client.owed() == [("Bo", 2500, OTHER, None)]
+        assert await refund_client.owed() == [("Bo", 2500, OTHER_IBAN, None)]
 
 
 @pytest.mark.parametrize("invoiced", [False, True])
@@ -100,7 +100,7 @@ async def test_each_holder_sees_own_and_others_payments_separately(invoiced):
             platform, invoiced=invoiced, paid_minor=1000
         )
         bo = {"payment": {"reference": reference_on(await page(platform, bos_page))}}
-        await refund_client.import_transfer(bo, OTHER, 5, "Bo")
+        await refund_client.import_transfer(bo, OTHER_IBAN, 5, "Bo")
         ada_sums, bo_sums = sums(await page(platform, adas_page)), sums(await page(platform, bos_page))
         assert (bo_sums["Paid"], bo_sums["Paid by others"], bo_sums["To pay"]) == (
             "€5.00",

@@ -6,21 +6,25 @@ from itertools import product
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.payments.refund_files import IBAN, OTHER, STATEMENT, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, STATEMENT, RefundFileClient
 from tests.support.payments.transfers import TERMS
 from veltrix.formatting.formats import format_iban
 from veltrix.ports.members import Role
 from veltrix.schemas.iban_masking import mask_ibans_in
 
-PAYING, UNMATCHED, IN_TEXT = "DE75512108001245126199", "NL91ABNA0417164300", "AT611904300234573201"
-IBANS = (PAYING, OTHER, UNMATCHED, IN_TEXT)
+PAYER_IBAN, UNMATCHED_PAYMENT_IBAN, IBAN_IN_PURPOSE = (
+    "DE75512108001245126199",
+    "NL91ABNA0417164300",
+    "AT611904300234573201",
+)
+IBANS = (PAYER_IBAN, OTHER_IBAN, UNMATCHED_PAYMENT_IBAN, IBAN_IN_PURPOSE)
 _PARAMETER = re.compile(r"\{(\w+)\}")
 
 
 @pytest.mark.parametrize(
     ("text", "masked"),
     [
-        (f"IBAN+{IBAN} BIC X, {OTHER}", "IBAN+DE89 … 3000 BIC X, FR14 … 2606"),
+        (f"IBAN+{IBAN} BIC X, {OTHER_IBAN}", "IBAN+DE89 … 3000 BIC X, FR14 … 2606"),
         (f"AB12 {format_iban(IBAN)} 12 EUR", "AB12 DE89 … 3000 12 EUR"),
         ("DE88370400440532013000", "DE88370400440532013000"),
     ],
@@ -35,13 +39,15 @@ async def create_bank_data(platform):
     Return the ids to substitute for each path parameter of the routes.
     """
     refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada, bo = await refund_client.paid("Ada", PAYING), await refund_client.paid("Bo", PAYING)
+    ada, bo = await refund_client.paid("Ada", PAYER_IBAN), await refund_client.paid("Bo", PAYER_IBAN)
     await refund_client.refund(ada)
-    account = {"account_holder": "Somebody", "iban": OTHER}
+    account = {"account_holder": "Somebody", "iban": OTHER_IBAN}
     await platform.organizer.put(f"/v1/registrations/{ada['id']}/refund-account", json=account)
     file = await refund_client.make()
     await refund_client.refund(bo)
-    statement = STATEMENT.format(iban=UNMATCHED, reference=f"Gift from {format_iban(IN_TEXT)}")
+    statement = STATEMENT.format(
+        iban=UNMATCHED_PAYMENT_IBAN, reference=f"Gift from {format_iban(IBAN_IN_PURPOSE)}"
+    )
     await platform.organizer.post(
         f"{refund_client.path}/payments", content=statement, headers={"content-type": "text/csv"}
     )
@@ -49,7 +55,7 @@ async def create_bank_data(platform):
     return {"event": [refund_client.event], "ref": people, "registration": people, "file": [file["id"]]}
 
 
-async def paths_with(client, router, values, needles):
+async def routes_containing(client, router, values, needles):
     """Return the GET routes whose response contains one of the needles."""
     routes = set()
     for endpoint in router.endpoints:
@@ -75,8 +81,9 @@ async def test_no_operation_or_page_shows_a_whole_iban_to_readers():
             (reader, {"/v1/payment-questions", "/v1/registrations/{ref}/history"}),
             (viewer.client, {"/console/events/{event}/payments/refunds"}),
         ):
-            assert await paths_with(client, router, values, IBANS) == set()
-            assert await paths_with(client, router, values, masked) >= examples
+            assert await routes_containing(client, router, values, IBANS) == set()
+            assert await routes_containing(client, router, values, masked) >= examples
         assert (
-            OTHER in (await platform.organizer.get(f"/v1/events/{values['event'][0]}/transfer-refunds")).text
+            OTHER_IBAN
+            in (await platform.organizer.get(f"/v1/events/{values['event'][0]}/transfer-refunds")).text
         )

@@ -16,7 +16,7 @@ from tests.support.platform import running_platform
 from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
 from veltrix.records.refund_accounts import BankAccount
 
-OWN, SECOND = "AT611904300234573201", "NL91ABNA0417164300"
+STATEMENT_OWNER_IBAN, SECOND_IBAN = "AT611904300234573201", "NL91ABNA0417164300"
 CAMT = """<Document><BkToCstmrStmt><Stmt><Acct><Id><IBAN>{own}</IBAN></Id></Acct>
 <Ntry><Amt Ccy="EUR">25.00</Amt><CdtDbtInd>CRDT</CdtDbtInd><BookgDt><Dt>{day}</Dt></BookgDt><NtryDtls><TxDtls>
 <RltdPties><Dbtr><Nm>Ina</Nm></Dbtr><DbtrAcct><Id><IBAN>{payer}</IBAN></Id></DbtrAcct></RltdPties>
@@ -36,19 +36,22 @@ def parse(file):
 @pytest.mark.parametrize(
     "file",
     [
-        f"IBAN;Auszugsnummer;Buchungsdatum;Betrag;Umsatztext\n{OWN};12;2026-12-04;25,00;Ina",
-        f"IBAN;Booked At;Text;Credit/Debit Amount;Balance\n{OWN};2026-12-04;Ina;25.00;99.00",
-        f"Datum;IBAN;Betrag;Buchungstext\n04.12.2026;{OWN};25,00;Ina",
-        f"IBAN;Datum;Auftraggeber;Betrag\n{OWN};04.12.2026;Ina;25,00",
-        f"Datum;Name;IBAN;Betrag\n04.12.2026;Ina;{OWN};25,00\n04.12.2026;Tom;{OWN};-9,00",
-        f"{OWN};Gutschrift Ina;04.12.2026;04.12.2026;+25,00;EUR",
-        f"04.12.2026;{OWN};Gutschrift Ina;+25,00",
-        f"Konto:;Verein AT61 1904 3002 3457 3201 EUR\n\nDatum;Name;IBAN;Betrag\n04.12.2026;Ina;{OWN};25,00",
-        f"Eigene IBAN;Buchungsdatum;Partnername;Partner IBAN;Betrag\n{OWN};04.12.2026;Kasse;{OWN};25,00",
-        f"IBAN/BBAN,Datum,Bedrag,Tegenrekening IBAN/BBAN,Naam\n{SECOND},2026-12-04,25.00,{SECOND},Kas",
-        CAMT.format(own=OWN, payer=OWN, day="2026-12-04"),
-        MT940.format(own=f"{OWN}EUR", payer=OWN, day="261204"),
-        MT940.format(own=f"BKAUATWW/{OWN}", payer=OWN, day="261204"),
+        f"IBAN;Auszugsnummer;Buchungsdatum;Betrag;Umsatztext\n{STATEMENT_OWNER_IBAN};12;2026-12-04;25,00;Ina",
+        f"IBAN;Booked At;Text;Credit/Debit Amount;Balance\n{STATEMENT_OWNER_IBAN};2026-12-04;Ina;25.00;99.00",
+        f"Datum;IBAN;Betrag;Buchungstext\n04.12.2026;{STATEMENT_OWNER_IBAN};25,00;Ina",
+        f"IBAN;Datum;Auftraggeber;Betrag\n{STATEMENT_OWNER_IBAN};04.12.2026;Ina;25,00",
+        f"Datum;Name;IBAN;Betrag\n04.12.2026;Ina;{STATEMENT_OWNER_IBAN};25,00\n04.12.2026;Tom;{STATEMENT_OWNER_IBAN};-9,00",
+        f"{STATEMENT_OWNER_IBAN};Gutschrift Ina;04.12.2026;04.12.2026;+25,00;EUR",
+        f"04.12.2026;{STATEMENT_OWNER_IBAN};Gutschrift Ina;+25,00",
+        "Konto:;Verein AT61 1904 3002 3457 3201 "
+        f"EUR\n\nDatum;Name;IBAN;Betrag\n04.12.2026;Ina;{STATEMENT_OWNER_IBAN};25,00",
+        "Eigene IBAN;Buchungsdatum;Partnername;Partner "
+        f"IBAN;Betrag\n{STATEMENT_OWNER_IBAN};04.12.2026;Kasse;{STATEMENT_OWNER_IBAN};25,00",
+        "IBAN/BBAN,Datum,Bedrag,Tegenrekening "
+        f"IBAN/BBAN,Naam\n{SECOND_IBAN},2026-12-04,25.00,{SECOND_IBAN},Kas",
+        CAMT.format(own=STATEMENT_OWNER_IBAN, payer=STATEMENT_OWNER_IBAN, day="2026-12-04"),
+        MT940.format(own=f"{STATEMENT_OWNER_IBAN}EUR", payer=STATEMENT_OWNER_IBAN, day="261204"),
+        MT940.format(own=f"BKAUATWW/{STATEMENT_OWNER_IBAN}", payer=STATEMENT_OWNER_IBAN, day="261204"),
         MT940.format(own="37040044/532013000", payer=IBAN, day="261204"),
     ],
 )
@@ -59,36 +62,36 @@ def test_the_account_of_a_statement_is_not_the_payers(file):
 @pytest.mark.parametrize(
     "file",
     [
-        f"Konto;{OWN}\n\nDatum;Name;IBAN;Betrag\n04.12.2026;Ina;{IBAN};25,00",
-        f"IBAN;Datum;Name;Gegenkonto;Betrag\n{OWN};04.12.2026;Ina;{IBAN};25,00",
-        f"IBAN;Name;Datum;Betrag\n{IBAN};Ina;04.12.2026;25,00\n{SECOND};Tom;04.12.2026;9,00",
-        f"{OWN};04.12.2026;+25,00;{IBAN};Ina\n{OWN};04.12.2026;-9,00;{SECOND};Tom",
-        CAMT.format(own=OWN, payer=IBAN, day="2026-12-04"),
-        MT940.format(own=OWN, payer=IBAN, day="261204"),
+        f"Konto;{STATEMENT_OWNER_IBAN}\n\nDatum;Name;IBAN;Betrag\n04.12.2026;Ina;{IBAN};25,00",
+        f"IBAN;Datum;Name;Gegenkonto;Betrag\n{STATEMENT_OWNER_IBAN};04.12.2026;Ina;{IBAN};25,00",
+        f"IBAN;Name;Datum;Betrag\n{IBAN};Ina;04.12.2026;25,00\n{SECOND_IBAN};Tom;04.12.2026;9,00",
+        f"{STATEMENT_OWNER_IBAN};04.12.2026;+25,00;{IBAN};Ina\n{STATEMENT_OWNER_IBAN};04.12.2026;-9,00;{SECOND_IBAN};Tom",
+        CAMT.format(own=STATEMENT_OWNER_IBAN, payer=IBAN, day="2026-12-04"),
+        MT940.format(own=STATEMENT_OWNER_IBAN, payer=IBAN, day="261204"),
     ],
 )
 def test_the_payers_account_is_kept(file):
     assert parse(file).payments[0].account == IBAN
 
 
-@pytest.mark.parametrize("own", [OWN_IBAN, SECOND])
+@pytest.mark.parametrize("own", [OWN_IBAN, SECOND_IBAN])
 @pytest.mark.parametrize("is_stored", [False, True])
 async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
     """This covers the accounts of all events, even if an earlier release stored one as the payer's."""
     async with running_platform() as platform:
-        transfer = TERMS["payment"]["transfer"] | {"iban": SECOND}
+        transfer = TERMS["payment"]["transfer"] | {"iban": SECOND_IBAN}
         await platform.open_event(slug="second", payment={"transfer": transfer})
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await refund_client.paid("Ada", "" if is_stored else own)
         if is_stored:
-            await store(platform, ada, BankAccount("Ada", own), entered=False)
+            await store_legacy_account(platform, ada, BankAccount("Ada", own), entered=False)
         await refund_client.refund(ada)
         (refund,) = await refund_client.refunds()
         assert (refund["account"], refund["obstacle"]) == (None, "no_account")
         assert (await refund_client.make())["type"].endswith("no_refund_by_file")
 
 
-async def store(platform, registration_view, account, *, entered):
+async def store_legacy_account(platform, registration_view, account, *, entered):
     """Store a refund account as release 0.7.0 did. `entered` means typed in, not read from a statement."""
     registration = await platform.ledger.registration(registration_view["id"])
     accounts = platform.service.base.stores.refund_accounts
@@ -108,7 +111,7 @@ async def test_the_account_that_pays_a_refund_cannot_receive_it():
         )
         assert response.status_code == 422
         assert "organizer" in response.text
-        await store(platform, ada, BankAccount("Ada", OWN_IBAN), entered=True)
+        await store_legacy_account(platform, ada, BankAccount("Ada", OWN_IBAN), entered=True)
         assert [refund["obstacle"] for refund in await refund_client.refunds()] == ["own_account"]
         assert (await refund_client.make())["type"].endswith("no_refund_by_file")
 
@@ -157,7 +160,7 @@ def test_rows_of_an_earlier_table_are_reported_as_unreadable():
 
 def test_payment_with_an_unreadable_date_is_kept_in_camt_and_mt940():
     for file in (CAMT, MT940):
-        (payment,) = parse(file.format(own=OWN, payer=IBAN, day="261345")).payments
+        (payment,) = parse(file.format(own=STATEMENT_OWNER_IBAN, payer=IBAN, day="261345")).payments
         assert (payment.day, payment.unreadable_day) == ("", "261345")
 
 

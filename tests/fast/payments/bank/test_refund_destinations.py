@@ -10,11 +10,11 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import person
 
-STRANGER_ACCOUNT = {"account_holder": "Somebody", "iban": OTHER}
+STRANGER_ACCOUNT = {"account_holder": "Somebody", "iban": OTHER_IBAN}
 
 
 async def destinations(platform, registration):
@@ -40,10 +40,10 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
         (transfer,) = (await platform.organizer.get(f"{files}/{file['id']}/transfers")).json()["items"]
         assert (transfer["account"], transfer["outdated"]) == (STRANGER_ACCOUNT, True)
         assert (await platform.organizer.get(f"{path}/refund-account")).json()["account"] == STRANGER_ACCOUNT
-        assert await destinations(platform, ada) == [(OTHER, 2500, True), (IBAN, 500, False)]
+        assert await destinations(platform, ada) == [(OTHER_IBAN, 2500, True), (IBAN, 500, False)]
         for page in (f"people/{ada['id']}", "payments/refunds"):
             text = await member.open(f"/console/events/{refund_client.event}/{page}")
-            assert (OTHER in text, "outdated" in text.lower()) == (True, True)
+            assert (OTHER_IBAN in text, "outdated" in text.lower()) == (True, True)
         assert "Download the file" not in text
         await member.send({"action": "sent", "file": file["id"]})
         assert "This file for €25 is outdated" in member.confirmation
@@ -58,14 +58,18 @@ async def test_a_refund_to_two_accounts_names_both():
         )
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.import_transfer(ada, IBAN, 10)
-        await refund_client.import_transfer(ada, OTHER, 15, "Her Mother")
+        await refund_client.import_transfer(ada, OTHER_IBAN, 15, "Her Mother")
         await refund_client.refund(ada)
         for _ in range(2):
-            assert await destinations(platform, ada) == [(IBAN, 1000, False), (OTHER, 1500, False)]
+            assert await destinations(platform, ada) == [(IBAN, 1000, False), (OTHER_IBAN, 1500, False)]
             page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
             assert "DE89 … 3000 (€10), FR14 … 2606 (€15)" in page
             text = await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
-            assert (IBAN in text, OTHER in text, "Not the account that paid" in text) == (True, True, False)
+            assert (IBAN in text, OTHER_IBAN in text, "Not the account that paid" in text) == (
+                True,
+                True,
+                False,
+            )
             await refund_client.make()
 
 
@@ -99,7 +103,7 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
         assert await refund_client.owed() == [("Bo", 2500, None, None)]
         await platform.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGER_ACCOUNT)
         second = await refund_client.make()
-        assert await refund_client.transfers(second) == [(OTHER, "25.00")]
+        assert await refund_client.transfers(second) == [(OTHER_IBAN, "25.00")]
         await platform.organizer.post(f"{refund_client.path}/refund-files/{second['id']}/sent")
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
         assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, 0)

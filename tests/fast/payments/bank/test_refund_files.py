@@ -17,7 +17,7 @@ import sepaxml
 import xmlschema
 
 from tests.support.invoices.business import SELLER
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import running_platform
 from tests.support.site.order_page import sums, words_on
@@ -55,7 +55,7 @@ def test_file_is_schema_valid_for_any_name(schema, bic):
         "refund-0123456789abcdef",
         SepaDebtorAccount("Verein für Tänze e.\u202fV. " * 5, IBAN, bic),
         [
-            SepaCreditTransfer(name, OTHER, 1 + 10**number, f"K7WMX-3FA9{number}", name * 9)
+            SepaCreditTransfer(name, OTHER_IBAN, 1 + 10**number, f"K7WMX-3FA9{number}", name * 9)
             for number, name in enumerate(names)
         ],
         datetime(2031, 1, 2, 3, 4, 5, 6, UTC),
@@ -96,7 +96,12 @@ def test_names_are_transliterated(name, spelled):
 
 @pytest.mark.parametrize(
     ("iban", "fits"),
-    [(IBAN, True), (OTHER, True), ("DE89370400440532013001", False), ("TR330006100519786457841326", False)],
+    [
+        (IBAN, True),
+        (OTHER_IBAN, True),
+        ("DE89370400440532013001", False),
+        ("TR330006100519786457841326", False),
+    ],
 )
 def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
     assert is_sepa(iban) is fits
@@ -159,7 +164,7 @@ async def test_manual_refund_makes_a_rules_10_file_outdated():
     """
     async with running_platform(rules_version=10) as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER)
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER_IBAN)
         await refund_client.refund(ada, bo)
         path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
         await refund_client.pay(ada, -2500)
@@ -210,14 +215,14 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
         link = platform.service.base.signer.link(ada["id"], 1)
         page = (await platform.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
-        typed = {"account_holder": "Ada", "iban": OTHER}
+        typed = {"account_holder": "Ada", "iban": OTHER_IBAN}
         response = await platform.public.post(f"/r/{link}/refund-account", data=typed)
         assert (response.status_code, "can no longer be changed" in response.text) == (409, True)
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await platform.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         stored = await platform.ledger.registration(ada["id"])
         entered = EnteredAccount(
-            BankAccount("Ada", OTHER), "ada@example.org", (), by_organizer=False, in_registrations=False
+            BankAccount("Ada", OTHER_IBAN), "ada@example.org", (), by_organizer=False, in_registrations=False
         )
         accounts = platform.service.base.stores.refund_accounts
         await accounts.save_entered("acme", order_of(stored), stored.box.key_id, entered, 1)  # a racing write
@@ -225,7 +230,7 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
         assert (await refund_client.owed())[0][2] == IBAN
         await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
         assert (await platform.public.post(f"/r/{link}/refund-account", data=typed)).status_code == 303
-        assert (await refund_client.owed())[0][2] == OTHER
+        assert (await refund_client.owed())[0][2] == OTHER_IBAN
 
 
 async def test_order_page_explains_the_refund_at_each_stage():
@@ -282,7 +287,7 @@ async def test_every_refund_in_a_file_has_a_name():
         await refund_client.import_transfer(ada, IBAN, 25, payer="")
         await refund_client.refund(ada)
         path = f"/v1/registrations/{ada['id']}/refund-account"
-        response = await platform.organizer.put(path, json={"account_holder": "😀", "iban": OTHER})
+        response = await platform.organizer.put(path, json={"account_holder": "😀", "iban": OTHER_IBAN})
         assert response.status_code == 422
         content = (
             await platform.organizer.get(

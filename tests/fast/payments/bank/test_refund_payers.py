@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import EVENT, person, running_platform
 from tests.support.series import courses
@@ -25,10 +25,10 @@ from veltrix.ports.documents import Selection
 from veltrix.records.store import RecordStore
 from veltrix.web.problems import Problem
 
-THIRD = "DE02120300000000202051"
+THIRD_IBAN = "DE02120300000000202051"
 
 
-async def open_office(platform):
+async def open_event_with_refund_client(platform):
     return RefundFileClient(platform, await platform.open_event(**TERMS))
 
 
@@ -51,7 +51,7 @@ async def refund_balances(platform, registration):
     return statement.undecided_minor, statement.owed_minor, statement.sending_minor, statement.refunded_minor
 
 
-async def adopt_journal(platform):
+async def upgrade_to_rules_11(platform):
     await platform.stop_processing()
     platform._rules_version = 11
     await platform.start_processing()
@@ -61,7 +61,7 @@ async def adopt_journal(platform):
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.cancel(ada)
         assert await refund_client.owed() == []
@@ -72,7 +72,7 @@ async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
 
 async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
     async with running_platform() as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.refund(ada)
         file = await refund_client.make()
@@ -101,7 +101,10 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
 async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
     """The request fails before or after its command is appended to the log."""
     async with running_platform() as platform:
-        refund_client, gateway = await open_office(platform), platform.service.base.submitter.gateway
+        refund_client, gateway = (
+            await open_event_with_refund_client(platform),
+            platform.service.base.submitter.gateway,
+        )
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.refund(ada)
         files = path = f"{refund_client.path}/refund-files"
@@ -128,10 +131,10 @@ async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step,
 async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
     async with running_platform() as platform:
         refund_client, records = (
-            await open_office(platform),
+            await open_event_with_refund_client(platform),
             platform.service.base.stores.refund_files.records,
         )
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER)
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER_IBAN)
         await refund_client.refund(ada, bo)
         add = records.add
 
@@ -140,7 +143,7 @@ async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
             return await add(record)
 
         monkeypatch.setattr(records, "add", add_late)
-        assert await refund_client.transfers(await refund_client.make()) == [(OTHER, "25.00")]
+        assert await refund_client.transfers(await refund_client.make()) == [(OTHER_IBAN, "25.00")]
 
 
 @pytest.mark.parametrize("is_sent", [True, False])
@@ -149,7 +152,7 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
     discarded.
     """
     async with running_platform(rules_version=10) as platform:
-        refund_client, stores = await open_office(platform), platform.service.base.stores
+        refund_client, stores = await open_event_with_refund_client(platform), platform.service.base.stores
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.cancel(ada)
         old = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
@@ -158,7 +161,7 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
         entry = {"registration": ada["id"], "amount_minor": 2500, "money": "", "account": account}
         await old.add(old.new("acme", "refund-1", {"entries": [entry]}, 1, event=refund_client.event))
         assert await refund_client.owed() == [("Ada", 2500, IBAN, "refund-1")]
-        await adopt_journal(platform)
+        await upgrade_to_rules_11(platform)
         await platform.service.features.bank_refunds.files.schedule_old_files()
         await platform.service.features.bank_refunds.files.work.run_round()
         assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
@@ -171,33 +174,33 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
 
 async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
     async with running_platform(rules_version=10) as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.refund(ada)
-        await enter_account(platform, await link_of(platform, ada), OTHER)
+        await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         stored = (await accounts.get("acme", ada["id"])).value
         key, content = (
             (await platform.vault.keys([stored["key"]]))[stored["key"]],
             msgspec.convert(stored["content"], bytes),
         )
-        assert OTHER.encode() in decrypt_secret(content, key, refund_client.event, ada["id"])
+        assert OTHER_IBAN.encode() in decrypt_secret(content, key, refund_client.event, ada["id"])
         assert (stored["holder"], stored["entered"]) == (1, True)
-        await adopt_journal(platform)
+        await upgrade_to_rules_11(platform)
         (refund,) = await refund_client.refunds()
-        assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
+        assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER_IBAN, IBAN)
 
 
 @pytest.mark.parametrize(("rules_version", "sizes"), [(10, [1, 1]), (11, [2])])
 async def test_two_accounts_get_their_own_money(rules_version, sizes):
     """Rules 10 have one entry for a registration, so they need two files."""
     async with running_platform(rules_version=rules_version) as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.import_transfer(ada, IBAN, 10)
-        await refund_client.import_transfer(ada, OTHER, 15, "Her Mother")
+        await refund_client.import_transfer(ada, OTHER_IBAN, 15, "Her Mother")
         await refund_client.refund(ada)
-        assert await refund_client.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER, None)]
+        assert await refund_client.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER_IBAN, None)]
         files = []
         while await refund_client.owed():
             file = await refund_client.make()
@@ -208,14 +211,14 @@ async def test_two_accounts_get_their_own_money(rules_version, sizes):
         assert [len(transfers) for transfers in files] == sizes
         assert [transfer for transfers in files for transfer in transfers] == [
             (IBAN, "10.00"),
-            (OTHER, "15.00"),
+            (OTHER_IBAN, "15.00"),
         ]
 
 
 async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     """The new holder's account is only for their own money. The payer can enter another one."""
     async with running_platform() as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await order_by_transfer(platform, refund_client.event, "Ada", 2)
         await refund_client.import_transfer(ada, IBAN, 50)
         path = f"/v1/registrations/{ada['id']}"
@@ -223,40 +226,40 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         await refund_client.waive_fee(ada)
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
         bo = await link_of(platform, ada)
-        assert (await enter_account(platform, bo, OTHER)).status_code == 204
+        assert (await enter_account(platform, bo, OTHER_IBAN)).status_code == 204
         (refund,) = await refund_client.refunds()
         assert (await refund_client.owed(), refund["previous_holder"]) == ([("Ada", 2500, IBAN, None)], True)
         assert "DE89 … 3000" not in (await platform.public.get(f"/r/{bo}")).text
-        body = {"account_holder": "Bo", "iban": OTHER}
+        body = {"account_holder": "Bo", "iban": OTHER_IBAN}
         for_ada = await platform.public.put(
             f"/v1/registrations/{bo}/refund-account?order={refund['order']}", json=body
         )
         assert for_ada.json()["type"].endswith("organizers_only")
         assert (
-            await enter_account(platform, platform.signer.order_link(ada["id"], 1), THIRD)
+            await enter_account(platform, platform.signer.order_link(ada["id"], 1), THIRD_IBAN)
         ).status_code == 204
         await refund_client.refund(ada)
-        assert await refund_client.transfers(await refund_client.make()) == [(THIRD, "50.00")]
+        assert await refund_client.transfers(await refund_client.make()) == [(THIRD_IBAN, "50.00")]
 
 
 @pytest.mark.parametrize(
     ("iban", "account_holder", "payer"),
     [
         (IBAN, "A. L.", "Ada"),
-        (THIRD, "Kim und Ada", "Ada"),
-        (THIRD, "Example Engines Ltd", "Ada"),
-        (OTHER, "BO", "Bo"),
+        (THIRD_IBAN, "Kim und Ada", "Ada"),
+        (THIRD_IBAN, "Example Engines Ltd", "Ada"),
+        (OTHER_IBAN, "BO", "Bo"),
     ],
 )
 async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, account_holder, payer):
     """Without a reference, the account or name identifies the sender. The fallback is the previous payer."""
     async with running_platform() as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
         body = {"contact": person("Bo")["contact"]}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         bo = await link_of(platform, ada)
-        await enter_account(platform, bo, OTHER)
+        await enter_account(platform, bo, OTHER_IBAN)
         await refund_client.import_transfer(
             ada | {"payment": {"reference": "tickets"}}, iban, 10, account_holder
         )
@@ -267,34 +270,38 @@ async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, accoun
 @pytest.mark.parametrize("new_holder", ["Bo", "Ada Bo"])
 async def test_payment_with_the_buyers_reference_after_a_ticket_transfer_is_the_buyers(new_holder):
     async with running_platform() as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         contact = person("Bo")["contact"] | {"name": new_holder}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json={"contact": contact})
         await refund_client.import_transfer(ada, IBAN, 25, "Ada Bo")
         await refund_client.refund(ada)
-        await enter_account(platform, await link_of(platform, ada), OTHER)
+        await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_refund_to_a_different_account_is_flagged_until_erasure():
     async with running_console() as (platform, _, sign_in):
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.refund(ada)
         member, history = await sign_in(), f"/v1/registrations/{ada['id']}/history"
         page = f"/console/events/{refund_client.event}/payments/refunds"
         await enter_account(platform, await link_of(platform, ada), IBAN)
         assert "Not the account that paid" not in await member.open(page)
-        await enter_account(platform, await link_of(platform, ada), OTHER)
+        await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         (refund,) = await refund_client.refunds()
         assert refund["paid_from"] == [{"account_holder": "Ada Löwe", "iban": IBAN}]
         for path in (page, f"/console/events/{refund_client.event}/people/{ada['id']}"):
             text = await member.open(path)
-            assert ("Not the account that paid" in text, IBAN in text, OTHER in text) == (True, True, True)
+            assert ("Not the account that paid" in text, IBAN in text, OTHER_IBAN in text) == (
+                True,
+                True,
+                True,
+            )
         entries = (await platform.organizer.get(history)).json()["items"]
         assert [(entry["by"], entry["iban"], entry["paid_from"]) for entry in entries if "iban" in entry] == [
-            ("registrant", OTHER, [IBAN])
+            ("registrant", OTHER_IBAN, [IBAN])
         ]
         await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": "ada@example.org"})
         accounts = platform.service.base.stores.refund_accounts
@@ -318,7 +325,7 @@ async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
         if made_under == 10:
             refused = await submit_date_change(platform, await link_of(platform, ada), other_date)
             assert (refused.status_code, "in a bank file" in refused.text) == (409, True)
-            await adopt_journal(platform)
+            await upgrade_to_rules_11(platform)
         assert (
             await submit_date_change(platform, await link_of(platform, ada), other_date)
         ).status_code == 303
@@ -337,13 +344,13 @@ async def test_paying_and_entered_accounts_follow_a_rebooking():
             await RefundFileClient(platform, events[0]).paid("Ada", IBAN),
             RefundFileClient(platform, events[1]),
         )
-        await enter_account(platform, await link_of(platform, ada), OTHER)
+        await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         await submit_date_change(platform, await link_of(platform, ada), events[1])
         await refund_client.refund(
             *(await platform.organizer.get(f"{refund_client.path}/registrations")).json()["items"]
         )
         (refund,) = await refund_client.refunds()
-        assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
+        assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER_IBAN, IBAN)
 
 
 async def test_two_registrations_on_one_date_are_listed_once():
@@ -368,12 +375,12 @@ async def test_two_registrations_on_one_date_are_listed_once():
 
 async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
     async with running_platform(rules_version=10) as platform:
-        refund_client = await open_office(platform)
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER)
+        refund_client = await open_event_with_refund_client(platform)
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER_IBAN)
         await refund_client.refund(ada, bo)
         await refund_client.make()
         await refund_client.pay(bo, -2500)
-        await adopt_journal(platform)
+        await upgrade_to_rules_11(platform)
         for _ in range(2):
             (file,) = (await platform.organizer.get(f"{refund_client.path}/refund-files")).json()["items"]
             assert file["outdated"] == [bo["id"]]
@@ -386,19 +393,19 @@ async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
 async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(paid_from, entered_under):
     """If the paying account is unknown, the holder's account is used and flagged."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", paid_from)
         path = f"/v1/registrations/{ada['id']}"
         for document in await platform.documents.documents(Selection("acme", "paying-account"), 10):
             await platform.documents.remove("acme", document.kind, document.id)
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
         if entered_under == 10:
-            await enter_account(platform, await link_of(platform, ada), OTHER)
-        await adopt_journal(platform)
+            await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
+        await upgrade_to_rules_11(platform)
         await refund_client.refund(ada)
         bo = await link_of(platform, ada)
         if entered_under == 11:
-            await enter_account(platform, bo, OTHER)
+            await enter_account(platform, bo, OTHER_IBAN)
         (refund,) = await refund_client.refunds()
         assert (refund["unknown_payer"], refund["other_account"]) == (True, not paid_from)
         text = await (await sign_in()).open(f"/console/events/{refund_client.event}/payments/refunds")
@@ -408,13 +415,15 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
         assert ("Not the account that paid" in text) == (not paid_from)
         text = (await platform.public.get(f"/r/{bo}")).text
         assert ("… 3000" in text, "is refunded to them" in text) == (False, bool(paid_from))
-        assert await refund_client.transfers(await refund_client.make()) == [(paid_from or OTHER, "25.00")]
+        assert await refund_client.transfers(await refund_client.make()) == [
+            (paid_from or OTHER_IBAN, "25.00")
+        ]
 
 
 async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
     """The payer has never seen the new holder's reference."""
     async with running_platform() as platform:
-        refund_client = await open_office(platform)
+        refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
         seat = ada["seats"][0]["number"]
         body = {"contact": person("Bo")["contact"], "seat": seat}

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.questions import StatementImporter
-from tests.support.payments.refund_files import IBAN, OTHER, RefundFileClient
+from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import running_platform
 from tests.support.site.passing_on import transfer_harness
@@ -72,7 +72,7 @@ async def test_each_credit_returns_its_own_refund():
         refund_client, ada, file = await send_refund(platform)
         importer = StatementImporter(platform, refund_client.event)
         await mark_returned(platform, file)
-        await enter_account(platform, ada, OTHER)
+        await enter_account(platform, ada, OTHER_IBAN)
         await send_file(refund_client)
         for day, due_minor in (("2031-02-03", 0), ("2031-02-20", -2500)):
             assert await importer.results(credit(ada, "", day)) == ["returned_refund"]

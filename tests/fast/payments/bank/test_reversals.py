@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReversePayment
 from veltrix.web.problems import Problem
 
-ROW = f"2026-04-20,25.00,Kim Miller,{IBAN},Concert"
+ROW_WITHOUT_REFERENCE = f"2026-04-20,25.00,Kim Miller,{IBAN},Concert"
 
 
 async def assign(importer, registration):
@@ -34,7 +34,7 @@ async def wrongly_assigned(platform):
     ada, bo = [
         await order_by_transfer(platform, await platform.open_event(**TERMS), name) for name in ("Ada", "Bo")
     ]
-    assert await importer.results(ROW) == ["no_reference"]
+    assert await importer.results(ROW_WITHOUT_REFERENCE) == ["no_reference"]
     await assign(importer, ada)
     return importer, ada, bo
 
@@ -64,10 +64,13 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
                 question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")
             ]
             assert fields == ["reversed", 2500, "2026-04-20", "Kim Miller", IBAN, "Concert"]
-            assert await importer.results(ROW) == ["reversed"]
+            assert await importer.results(ROW_WITHOUT_REFERENCE) == ["reversed"]
             await assign(importer, right)
             assert (await reverse(platform, wrong, key)).status_code == 200
-            assert (await importer.results(ROW), await importer.questions()) == (["known"], [])
+            assert (await importer.results(ROW_WITHOUT_REFERENCE), await importer.questions()) == (
+                ["known"],
+                [],
+            )
             assert await importer.paid(wrong, right) == [0, 2500]
         refund_client = RefundFileClient(platform, bo["event"])
         await refund_client.refund(bo)
@@ -123,7 +126,7 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
         dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
         importer, member = StatementImporter(platform), await sign_in()
-        await importer.results(ROW.replace("25.00", "50.00"))
+        await importer.results(ROW_WITHOUT_REFERENCE.replace("25.00", "50.00"))
         await assign(importer, first)
         assert await importer.paid(first, second) == [2500, 2500]
         assert "Undo payment of €50" in await member.open(
@@ -142,10 +145,13 @@ async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_rever
         importer = StatementImporter(platform)
         if was_reversed:
             await reverse(platform, (await wrongly_assigned(platform))[1])
-        await importer.results(ROW)
+        await importer.results(ROW_WITHOUT_REFERENCE)
         (question,) = await importer.questions()
         await importer.answer(question, "dismiss")
-        assert (await importer.results(ROW), await importer.questions()) == (["dismissed"], [])
+        assert (await importer.results(ROW_WITHOUT_REFERENCE), await importer.questions()) == (
+            ["dismissed"],
+            [],
+        )
 
 
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():
@@ -167,17 +173,17 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
         if was_reversed:
             await reverse(platform, (await wrongly_assigned(platform))[1])
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await importer.results(ROW)
+        await importer.results(ROW_WITHOUT_REFERENCE)
         (question,) = await importer.questions()
         await importer.answer(question, "dismiss")
         assert "Kim Miller" not in await member.open("/console/finances")
         assert "Kim Miller" in await member.open("/console/finances?dismissed=true")
         await member.send({"action": "reopen", "payment": question["id"]})
-        assert await importer.results(ROW) == [question["reason"]]
+        assert await importer.results(ROW_WITHOUT_REFERENCE) == [question["reason"]]
         cy = await order_by_transfer(platform, refund_client.event, "Cy")
         await assign(importer, cy)
         assert (await importer.answer(question, "reopen")).status_code == 404
-        assert await importer.results(ROW) == ["known"]
+        assert await importer.results(ROW_WITHOUT_REFERENCE) == ["known"]
         await refund_client.refund(cy)
         assert await refund_client.owed() == [("Cy", 2500, IBAN, None)]
 
@@ -185,10 +191,10 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
 async def test_reopened_transfer_recorded_for_another_event_is_flagged():
     async with running_platform() as platform:
         first, second = [StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)]
-        await first.results(ROW)
+        await first.results(ROW_WITHOUT_REFERENCE)
         (question,) = await first.questions()
         await first.answer(question, "dismiss")
-        await second.results(ROW)
+        await second.results(ROW_WITHOUT_REFERENCE)
         await assign(second, await order_by_transfer(platform, second.event, "Cy"))
         assert (await second.answer(question, "reopen")).status_code == 404
         assert (await first.answer(question, "reopen")).json()["reason"] == "recorded_before"

@@ -29,7 +29,7 @@ BOB = "Bob Sample,DE02120300000000202051"
 
 
 @pytest.fixture
-async def treasurer():
+async def event_importer():
     """Yield a client that imports statements for one event with 25-euro tickets."""
     async with running_platform() as platform:
         yield StatementImporter(platform, await platform.open_event(**TERMS))
@@ -57,14 +57,14 @@ async def downgrade_records_to_0_7(platform):
                 await platform.documents.remove("acme", "paying-account", reference)
 
 
-async def test_payment_ids_match_release_0_7(treasurer):
+async def test_payment_ids_match_release_0_7(event_importer):
     event = "evt_" + "a" * 32
     rows = ("Ada,T9TEH-39XJK", "Bob,T9TEH-39XJK", "Zoë Löwe,Hi", ",Thank you")
     file = "Date,Amount,Name,Purpose\n" + "".join(f"2026-05-04,25.00,{row}\n" for row in rows)
     params, output = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"})), io.BytesIO()
     read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
     payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
-    ids = IdAllocator(treasurer.platform.ledger, "acme", [], QuestionIndex({}, {}, set(), {}, set()))
+    ids = IdAllocator(event_importer.platform.ledger, "acme", [], QuestionIndex({}, {}, set(), {}, set()))
     assert [await ids.reserve(IdGroup.of(payment, event, "reg_1")) for payment in payments] == [
         ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
         ("cmd_54fb3e85743c80c7b54dc67bb5e65e38", "pay_48b745e2ba94679abbf137a7d3f7bf89"),
@@ -84,38 +84,41 @@ async def test_payment_ids_match_release_0_7(treasurer):
     ],
 )
 async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
-    treasurer, seats, before, after, results
+    event_importer, seats, before, after, results
 ):
     """A row is recognized if nothing is due, the account matches, and the file has no additional rows like
     it.
     """
-    ada = await order_by_transfer(treasurer.platform, treasurer.event, "Ada", seats)
+    ada = await order_by_transfer(event_importer.platform, event_importer.event, "Ada", seats)
     row = f"2026-04-20,25.00,{{}},{ada['payment']['reference']}"
-    await treasurer.results(*map(row.format, before))
-    await downgrade_records_to_0_7(treasurer.platform)
-    for importer in (StatementImporter(treasurer.platform), treasurer):
+    await event_importer.results(*map(row.format, before))
+    await downgrade_records_to_0_7(event_importer.platform)
+    for importer in (StatementImporter(event_importer.platform), event_importer):
         assert await importer.results(*map(row.format, after)) == results
-    assert await treasurer.paid(ada) == [2500 * len(before)]
-    assert len(await treasurer.questions()) == results.count("recorded_before")
+    assert await event_importer.paid(ada) == [2500 * len(before)]
+    assert len(await event_importer.questions()) == results.count("recorded_before")
 
 
-async def test_transfer_dated_after_the_0_7_import_becomes_a_question(treasurer):
+async def test_transfer_dated_after_the_0_7_import_becomes_a_question(event_importer):
     """Both rows have the same id because day and month are swapped."""
-    platform, year = treasurer.platform, local_today().year
-    ada = await order_by_transfer(platform, treasurer.event, "Ada")
+    platform, year = event_importer.platform, local_today().year
+    ada = await order_by_transfer(platform, event_importer.event, "Ada")
     row = f"{year + 1}-{{}},25.00,{ADA},{ada['payment']['reference']}"
-    await treasurer.results(row.format("04-05"))
+    await event_importer.results(row.format("04-05"))
     await downgrade_records_to_0_7(platform)
     wall_clock.advance(500 * limits.DAY_MS)
-    assert await treasurer.results(row.format("05-04")) == ["recorded_before"]
+    assert await event_importer.results(row.format("05-04")) == ["recorded_before"]
 
 
-async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
+async def test_open_questions_of_0_7_are_not_asked_twice(event_importer):
     """Release 0.7.0 created one question per event. They are listed once, and one answer closes all."""
-    platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
-    ada, all_events = await order_by_transfer(platform, treasurer.event, "Ada"), StatementImporter(platform)
+    platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
+    ada, all_events = (
+        await order_by_transfer(platform, event_importer.event, "Ada"),
+        StatementImporter(platform),
+    )
     other = StatementImporter(platform, await platform.open_event(**TERMS, slug="spring"))
-    for importer in (treasurer, other):
+    for importer in (event_importer, other):
         await importer.results(row)
     await downgrade_records_to_0_7(platform)
     assert await all_events.results(row) == ["no_reference"]
@@ -132,36 +135,41 @@ async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
     ("answered_by_0_7", "action", "for_all_events"),
     [(True, "dismiss", "recorded_before"), (True, "record", "known"), (False, "record", "known")],
 )
-async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_7, action, for_all_events):
+async def test_answered_questions_of_0_7_stay_answered(
+    event_importer, answered_by_0_7, action, for_all_events
+):
     """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
-    platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
-    await order_by_transfer(platform, treasurer.event, "Ada", 2)
-    await treasurer.results(row)
+    platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
+    await order_by_transfer(platform, event_importer.event, "Ada", 2)
+    await event_importer.results(row)
     await downgrade_records_to_0_7(platform)
-    await treasurer.answer((await treasurer.questions())[0], action)
+    await event_importer.answer((await event_importer.questions())[0], action)
     if answered_by_0_7:
         await downgrade_records_to_0_7(platform)
-    assert await treasurer.results(row) == ["known"]
+    assert await event_importer.results(row) == ["known"]
     assert await StatementImporter(platform).results(row) == [for_all_events]
 
 
 @pytest.mark.parametrize("first", ["list", "import", "answer"])
 @pytest.mark.parametrize("answered_by_0_7", [True, False])
-async def test_payment_recorded_for_one_event_is_known_for_all(treasurer, answered_by_0_7, first):
+async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, answered_by_0_7, first):
     """Release 0.7.0 created one question per event.
 
     The next listing, import or answer closes the leftovers.
     """
-    platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
-    ada, all_events = await order_by_transfer(platform, treasurer.event, "Ada"), StatementImporter(platform)
+    platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
+    ada, all_events = (
+        await order_by_transfer(platform, event_importer.event, "Ada"),
+        StatementImporter(platform),
+    )
     other, later = [
         StatementImporter(platform, await platform.open_event(**TERMS, slug=slug)) for slug in ("may", "june")
     ]
-    for importer in (treasurer, other):
+    for importer in (event_importer, other):
         await importer.results(row)
     await downgrade_records_to_0_7(platform)
     (leftover,) = await other.questions()
-    await treasurer.answer((await treasurer.questions())[0])
+    await event_importer.answer((await event_importer.questions())[0])
     if answered_by_0_7:
         await downgrade_records_to_0_7(platform)
     if first == "list":

@@ -62,7 +62,7 @@ def faults(file, **options):
     }
 
 
-SPARKASSE = (
+SPARKASSE_CSV = (
     '"Auftragskonto";"Buchungstag";"Valutadatum";"Buchungstext";"Verwendungszweck";'
     '"Beguenstigter/Zahlungspflichtiger";"Kontonummer/IBAN";"Betrag";"Waehrung";"Info"\n'
     '"DE1";"04.05.26";"04.05.26";"GUTSCHR. UEBERWEISUNG";"{}";"Zoë Löwe";"DE2";"1.025,00";"EUR";"{}"\n'
@@ -110,7 +110,7 @@ def archive(*files):
 
 def test_a_payment_is_read_in_every_format():
     """The key must survive an added column and re-saving by a spreadsheet program."""
-    booked = SPARKASSE.format(ADA_REFERENCE, "Umsatz gebucht")
+    booked = SPARKASSE_CSV.format(ADA_REFERENCE, "Umsatz gebucht")
     files = [
         booked,
         booked.replace("Umsatz gebucht", "checked by Eve"),
@@ -182,7 +182,7 @@ def test_references_to_all_events_are_found():
 
 
 def test_identical_rows_get_distinct_stable_keys():
-    heading, row, _ = SPARKASSE.format(ADA_REFERENCE, "").split("\n")
+    heading, row, _ = SPARKASSE_CSV.format(ADA_REFERENCE, "").split("\n")
     one_row, two_rows, three_rows = (payments("\n".join([heading, *[row] * count])) for count in (1, 2, 3))
     assert [row.key for row in three_rows][:2] == [row.key for row in two_rows]
     assert [row.key for row in two_rows][:1] == [row.key for row in one_row]
@@ -190,7 +190,11 @@ def test_identical_rows_get_distinct_stable_keys():
 
 
 def test_payments_without_a_reference_are_distinguished_by_payer():
-    files = [SPARKASSE.format("Hello", ""), camt("Hi"), camt("Hello you").replace("Zoë Löwe", "LOEWE, ZOE")]
+    files = [
+        SPARKASSE_CSV.format("Hello", ""),
+        camt("Hi"),
+        camt("Hello you").replace("Zoë Löwe", "LOEWE, ZOE"),
+    ]
     assert len({payments(file)[0].sender for file in files}) == 1
     rows = payments(
         "Date,Payer,Text,Amount\n2026-05-04,Ada,Ticket,25\n2026-05-04,Bob,Ticket,25\n2026-05-04,Bob,Hi,25\n"
@@ -200,7 +204,7 @@ def test_payments_without_a_reference_are_distinguished_by_payer():
 
 def test_payments_that_earlier_releases_recorded_are_recognized():
     """`old_keys` are the keys that release 0.1 gave the booked and the pending row."""
-    (row,) = payments(SPARKASSE.format("K7WMX-3FA9T", "Umsatz gebucht"))
+    (row,) = payments(SPARKASSE_CSV.format("K7WMX-3FA9T", "Umsatz gebucht"))
     assert row.old_keys == ["4def1b3ae3140ea54be5ae665ca5209f", "4471fc663f5782e42a0068e93fee8f6f"]
 
 

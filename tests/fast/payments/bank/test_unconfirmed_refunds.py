@@ -18,7 +18,7 @@ from tests.support.restores import simulate_restore
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import buyer_notices
 
-SOON = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"days": 2}}}
+TWO_DAYS_TO_PAY = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"days": 2}}}
 
 
 async def confirm(refund_client, sent, *registrations):
@@ -31,7 +31,7 @@ async def confirm(refund_client, sent, *registrations):
     assert response.status_code == 204, response.text
 
 
-async def unconfirmed(refund_client):
+async def count_unconfirmed(refund_client):
     return (await refund_client.platform.organizer.get(f"{refund_client.path}/restore-tasks")).json()[
         "unconfirmed_refunds"
     ]
@@ -48,9 +48,9 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
         await refund_client.refund(ada, bo)
-        assert await unconfirmed(refund_client) == 0
+        assert await count_unconfirmed(refund_client) == 0
         await simulate_restore(platform, rules_version)
-        assert await unconfirmed(refund_client) == 2
+        assert await count_unconfirmed(refund_client) == 2
         cy = await refund_client.paid("Cy", IBAN)
         await refund_client.refund(cy)
         assert (await refund_client.make())["people"] == 1
@@ -59,11 +59,11 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
         assert (
             await refund_client.due(ada),
             await refund_client.due(bo),
-            await unconfirmed(refund_client),
+            await count_unconfirmed(refund_client),
         ) == (0, -2500, 1)
         await confirm(refund_client, False)
         await confirm(refund_client, True)
-        assert (await refund_client.due(bo), await unconfirmed(refund_client)) == (-2500, 0)
+        assert (await refund_client.due(bo), await count_unconfirmed(refund_client)) == (-2500, 0)
         assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
         assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
@@ -78,7 +78,7 @@ async def test_an_open_file_is_not_downloaded_again(rules_version):
             await refund_client.refund(await refund_client.paid(name, IBAN))
             paths.append(f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}")
         await simulate_restore(platform, rules_version)
-        assert await unconfirmed(refund_client) == 2
+        assert await count_unconfirmed(refund_client) == 2
         assert (await platform.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
         assert (await platform.organizer.post(f"{paths[0]}/sent")).json()["state"] == "sent"
         assert (await platform.organizer.delete(paths[1])).is_success
@@ -96,7 +96,7 @@ async def test_another_restore_asks_again():
         await simulate_restore(platform)
         await confirm(refund_client, False)
         await simulate_restore(platform)
-        assert await unconfirmed(refund_client) == 1
+        assert await count_unconfirmed(refund_client) == 1
 
 
 async def test_a_previous_holder_gets_no_second_mail():
@@ -118,7 +118,7 @@ async def test_a_previous_holder_gets_no_second_mail():
 async def test_a_short_hold_is_extended_without_a_mail():
     """The buyer may have paid, and must not be asked again."""
     async with running_platform() as platform:
-        ada = await order_by_transfer(platform, await platform.open_event(**SOON), "Ada")
+        ada = await order_by_transfer(platform, await platform.open_event(**TWO_DAYS_TO_PAY), "Ada")
         await simulate_restore(platform)
         deadline_ms = (await platform.ledger.registration(ada["id"])).hold_deadline_ms
         assert deadline_ms >= (await platform.service.base.stores.restores.last()).holds_until_ms

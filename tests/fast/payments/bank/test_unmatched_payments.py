@@ -17,7 +17,7 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 
 @pytest.fixture
-async def desk():
+async def payments_client():
     """Yield a client for an open event with 25-euro tickets paid by bank transfer."""
     async with running_platform() as platform:
         yield EventPaymentsClient(
@@ -25,31 +25,33 @@ async def desk():
         )
 
 
-async def test_manually_recorded_payment_is_not_recorded_again(desk: EventPaymentsClient):
+async def test_manually_recorded_payment_is_not_recorded_again(payments_client: EventPaymentsClient):
     """The row could also be a second payment, so the organizer must decide."""
-    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
     path = f"/v1/registrations/{ada['id']}/payments"
-    await desk.platform.organizer.post(path, json={"amount_minor": 2500, "reference": "seen at the bank"})
-    report = await desk.send(f"{ada['payment']['reference']};25,00")
+    await payments_client.platform.organizer.post(
+        path, json={"amount_minor": 2500, "reference": "seen at the bank"}
+    )
+    report = await payments_client.send(f"{ada['payment']['reference']};25,00")
     assert [(row["result"], row["reason"]) for row in report["payments"]] == [("question", "recorded_before")]
-    assert await desk.balance(ada) == ("confirmed", 2500, 0)
-    (question,) = await desk.questions()
-    assert (await desk.answer(question, "dismiss")).status_code == 200
-    assert await desk.questions() == []
-    again = await desk.send(f"{ada['payment']['reference']};25,00")
+    assert await payments_client.balance(ada) == ("confirmed", 2500, 0)
+    (question,) = await payments_client.questions()
+    assert (await payments_client.answer(question, "dismiss")).status_code == 200
+    assert await payments_client.questions() == []
+    again = await payments_client.send(f"{ada['payment']['reference']};25,00")
     assert [row["result"] for row in again["payments"]] == ["known"]
-    assert await desk.balance(ada) == ("confirmed", 2500, 0)
+    assert await payments_client.balance(ada) == ("confirmed", 2500, 0)
 
 
-async def test_dry_run_changes_nothing_and_has_the_same_summary(desk: EventPaymentsClient):
-    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
+async def test_dry_run_changes_nothing_and_has_the_same_summary(payments_client: EventPaymentsClient):
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
     rows = (f"{ada['payment']['reference']};25,00", "Spende;10,00", f"{ada['payment']['reference']};25,00")
-    dry_run = await desk.send(*rows, query="?dry_run=true")
+    dry_run = await payments_client.send(*rows, query="?dry_run=true")
     assert [row["result"] for row in dry_run["payments"]] == ["would_record", "unmatched", "question"]
     assert dry_run["dry_run"] is True
-    assert await desk.questions() == []
-    assert await desk.balance(ada) == ("held", 0, 2500)
-    real = await desk.send(*rows)
+    assert await payments_client.questions() == []
+    assert await payments_client.balance(ada) == ("held", 0, 2500)
+    real = await payments_client.send(*rows)
     assert [row["result"] for row in real["payments"]] == ["recorded", "unmatched", "question"]
     assert (
         real["summary"]
@@ -66,48 +68,61 @@ async def test_dry_run_changes_nothing_and_has_the_same_summary(desk: EventPayme
             "currency": "EUR",
         }
     )
-    assert len(await desk.questions()) == 2
+    assert len(await payments_client.questions()) == 2
 
 
-async def test_underpayment_is_accepted_or_leaves_the_rest_due(desk: EventPaymentsClient):
-    ada, bo = [await order_by_transfer(desk.platform, desk.event, name) for name in ("Ada", "Bo")]
-    report = await desk.send(*(f"{registration['payment']['reference']};24,00" for registration in (ada, bo)))
+async def test_underpayment_is_accepted_or_leaves_the_rest_due(payments_client: EventPaymentsClient):
+    ada, bo = [
+        await order_by_transfer(payments_client.platform, payments_client.event, name)
+        for name in ("Ada", "Bo")
+    ]
+    report = await payments_client.send(
+        *(f"{registration['payment']['reference']};24,00" for registration in (ada, bo))
+    )
     assert {row["reason"] for row in report["payments"]} == {"too_little"}
-    assert await desk.balance(ada) == ("held", 0, 2500)
-    questions = {question["suggestion"][0]["registration"]: question for question in await desk.questions()}
+    assert await payments_client.balance(ada) == ("held", 0, 2500)
+    questions = {
+        question["suggestion"][0]["registration"]: question for question in await payments_client.questions()
+    }
     assert questions[ada["id"]]["suggestion"][0]["name"] == "Ada"
-    await desk.answer(questions[ada["id"]], accept_less=True)
-    await desk.answer(questions[bo["id"]])
-    assert await desk.balance(ada) == ("confirmed", 2400, 0)
-    assert await desk.balance(bo) == ("held", 2400, 100)
+    await payments_client.answer(questions[ada["id"]], accept_less=True)
+    await payments_client.answer(questions[bo["id"]])
+    assert await payments_client.balance(ada) == ("confirmed", 2400, 0)
+    assert await payments_client.balance(bo) == ("held", 2400, 100)
 
 
-async def test_transfer_for_two_registrations_is_split(desk: EventPaymentsClient):
-    ada, bo = [await order_by_transfer(desk.platform, desk.event, name) for name in ("Ada", "Bo")]
+async def test_transfer_for_two_registrations_is_split(payments_client: EventPaymentsClient):
+    ada, bo = [
+        await order_by_transfer(payments_client.platform, payments_client.event, name)
+        for name in ("Ada", "Bo")
+    ]
     both = " und ".join(registration["payment"]["reference"] for registration in (ada, bo))
-    await desk.send(f"{both};50,00")
-    (question,) = await desk.questions()
+    await payments_client.send(f"{both};50,00")
+    (question,) = await payments_client.questions()
     assert (question["reason"], question["suggested_by"]) == ("several_references", "reference")
     parts = [{"registration": registration["id"], "amount_minor": 2500} for registration in (ada, bo)]
-    refused = await desk.answer(question, parts=parts[:1])
+    refused = await payments_client.answer(question, parts=parts[:1])
     assert refused.json()["errors"][0]["field"] == "/parts"
-    assert (await desk.answer(question)).json()["parts"] == parts
+    assert (await payments_client.answer(question)).json()["parts"] == parts
     for registration in (ada, bo):
-        assert await desk.balance(registration) == ("confirmed", 2500, 0)
-    assert (await desk.answer(question)).json()["parts"] == [], "it was answered before"
-    cleo, dora = [await order_by_transfer(desk.platform, desk.event, name) for name in ("Cleo", "Dora")]
-    emil = await order_by_transfer(desk.platform, desk.event, "Emil")
-    await desk.send("conference 2 persons;50,00", f"{emil['payment']['reference']};25,00")
-    (question,) = await desk.questions()
+        assert await payments_client.balance(registration) == ("confirmed", 2500, 0)
+    assert (await payments_client.answer(question)).json()["parts"] == [], "it was answered before"
+    cleo, dora = [
+        await order_by_transfer(payments_client.platform, payments_client.event, name)
+        for name in ("Cleo", "Dora")
+    ]
+    emil = await order_by_transfer(payments_client.platform, payments_client.event, "Emil")
+    await payments_client.send("conference 2 persons;50,00", f"{emil['payment']['reference']};25,00")
+    (question,) = await payments_client.questions()
     assert (question["reason"], question["suggested_by"]) == ("no_reference", "amount")
     assert {part["registration"] for part in question["suggestion"]} == {cleo["id"], dora["id"]}
 
 
-async def test_registration_is_suggested_by_transliterated_name(desk: EventPaymentsClient):
+async def test_registration_is_suggested_by_transliterated_name(payments_client: EventPaymentsClient):
     for name in ("Ada Löwe", "Bo Berg", "Günther Jäger"):
-        registration = await desk.registered(name)
-    await desk.send("JAEGER, GUENTHER Ticket;25,00")
-    (question,) = await desk.questions()
+        registration = await payments_client.registered(name)
+    await payments_client.send("JAEGER, GUENTHER Ticket;25,00")
+    (question,) = await payments_client.questions()
     assert (question["suggested_by"], question["suggestion"][0]["registration"]) == (
         "name",
         registration["id"],
@@ -115,65 +130,75 @@ async def test_registration_is_suggested_by_transliterated_name(desk: EventPayme
 
 
 @pytest.mark.parametrize("text", ["Rechnung HC27-0002 vom 4.1.", "re hc27 0002", "HC270002"])
-async def test_registration_is_suggested_by_invoice_number(desk: EventPaymentsClient, text: str):
+async def test_registration_is_suggested_by_invoice_number(payments_client: EventPaymentsClient, text: str):
     """Companies often quote the invoice number, and their name differs from the attendee's."""
-    organizer = desk.platform.organizer
+    organizer = payments_client.platform.organizer
     await organizer.put("/v1/invoice-details", json=SELLER)
-    await organizer.put(f"/v1/events/{desk.event}/invoice-prefix", json={"prefix": "HC27-"})
-    registrations = [await desk.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")]
+    await organizer.put(f"/v1/events/{payments_client.event}/invoice-prefix", json={"prefix": "HC27-"})
+    registrations = [
+        await payments_client.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")
+    ]
     for registration in registrations:
         await organizer.post(f"/v1/registrations/{registration['id']}/invoices", json={})
-    await desk.send(f"{text};25,00")
-    (question,) = await desk.questions()
+    await payments_client.send(f"{text};25,00")
+    (question,) = await payments_client.questions()
     assert [part["registration"] for part in question["suggestion"]] == [registrations[1]["id"]]
 
 
-async def test_erasure_removes_payer_and_text_from_a_question(desk: EventPaymentsClient):
+async def test_erasure_removes_payer_and_text_from_a_question(payments_client: EventPaymentsClient):
     """The amount stays, because the organizer still has that money.
 
     The test client derives the address 8@example.org from the length of the name.
     """
-    await desk.registered("Ada Löwe")
-    await desk.send("Ada Löwe;20,00")
-    (question,) = await desk.questions()
+    await payments_client.registered("Ada Löwe")
+    await payments_client.send("Ada Löwe;20,00")
+    (question,) = await payments_client.questions()
     assert "Löwe" in question["text"]
-    erasures = f"/v1/events/{desk.event}/erasures"
-    await desk.platform.organizer.post(erasures, json={"email": "8@example.org"})
-    (question,) = await desk.questions()
+    erasures = f"/v1/events/{payments_client.event}/erasures"
+    await payments_client.platform.organizer.post(erasures, json={"email": "8@example.org"})
+    (question,) = await payments_client.questions()
     assert (question["text"], question["payer"], question["amount_minor"]) == (None, None, 2000)
     assert question["suggestion"][0]["name"] is None
 
 
-async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(desk: EventPaymentsClient):
-    ada = await order_by_transfer(desk.platform, desk.event, "Ada", 2)
+async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(
+    payments_client: EventPaymentsClient,
+):
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada", 2)
     path = f"/v1/registrations/{ada['id']}/transfer"
     gift = {"seat": ada["seats"][1]["number"], "contact": {"name": "Cleo", "email": "cleo@example.org"}}
-    response = await desk.platform.organizer.post(path, json=gift)
+    response = await payments_client.platform.organizer.post(path, json=gift)
     assert response.status_code == 200, response.text
-    report = await desk.send(f"{ada['payment']['reference']};50,00")
+    report = await payments_client.send(f"{ada['payment']['reference']};50,00")
     assert [row["result"] for row in report["payments"]] == ["recorded"]
-    listed = (await desk.platform.organizer.get(f"/v1/events/{desk.event}/registrations")).json()["items"]
+    listed = (
+        await payments_client.platform.organizer.get(f"/v1/events/{payments_client.event}/registrations")
+    ).json()["items"]
     assert [(row["status"], row["payment"]["paid_minor"]) for row in listed] == [("confirmed", 2500)] * 2
 
 
-async def test_transfer_for_another_event_creates_no_question(desk: EventPaymentsClient):
+async def test_transfer_for_another_event_creates_no_question(payments_client: EventPaymentsClient):
     """Both events use one bank account, so each statement contains the other event's payments."""
-    other = EventPaymentsClient(desk.platform, await desk.platform.open_event(**TERMS, slug="spring"))
-    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
-    bo = await order_by_transfer(desk.platform, other.event, "Bo")
-    report = await desk.send(f"Ticket {bo['payment']['reference']};25,00")
+    other = EventPaymentsClient(
+        payments_client.platform, await payments_client.platform.open_event(**TERMS, slug="spring")
+    )
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
+    bo = await order_by_transfer(payments_client.platform, other.event, "Bo")
+    report = await payments_client.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["other_event"]
     assert (report["summary"]["other_events"], report["payments"][0]["other_event"]["id"]) == (1, other.event)
-    assert (await desk.questions(), await desk.balance(ada)) == ([], ("held", 0, 2500))
+    assert (await payments_client.questions(), await payments_client.balance(ada)) == ([], ("held", 0, 2500))
     report = await other.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["recorded"]
 
 
-async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: EventPaymentsClient):
-    other = EventPaymentsClient(desk.platform, await desk.platform.open_event(**TERMS, slug="spring"))
-    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
-    bo = await order_by_transfer(desk.platform, other.event, "Bo", 2)
-    for event_client, registration, owed_minor in ((desk, ada, 2500), (other, bo, 5000)):
+async def test_one_transfer_for_two_events_is_recorded_in_parts(payments_client: EventPaymentsClient):
+    other = EventPaymentsClient(
+        payments_client.platform, await payments_client.platform.open_event(**TERMS, slug="spring")
+    )
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
+    bo = await order_by_transfer(payments_client.platform, other.event, "Bo", 2)
+    for event_client, registration, owed_minor in ((payments_client, ada, 2500), (other, bo, 5000)):
         await event_client.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
         (question,) = await event_client.questions()
         assert (question["reason"], question["amount_minor"]) == ("several_references", 7500)
@@ -182,10 +207,10 @@ async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: EventPayme
         assert await event_client.balance(registration) == ("confirmed", owed_minor, 0)
 
 
-async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: EventPaymentsClient):
+async def test_foreign_currency_is_listed_but_excluded_from_totals(payments_client: EventPaymentsClient):
     text = "Date,Purpose,Amount,Currency\n2031-01-04,Gift,12.50,CHF\n2031-01-04,Gift,1.00,EUR\n"
-    path = f"/v1/events/{desk.event}/payments"
-    report = (await desk.platform.organizer.post(path, content=text.encode(), headers=CSV)).json()
+    path = f"/v1/events/{payments_client.event}/payments"
+    report = (await payments_client.platform.organizer.post(path, content=text.encode(), headers=CSV)).json()
     assert [(row["amount_minor"], row["currency"]) for row in report["payments"]] == [
         (1250, "CHF"),
         (100, "EUR"),
@@ -193,17 +218,17 @@ async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: EventPa
     assert (report["summary"]["questions"], report["summary"]["questions_minor"]) == (2, 100)
 
 
-async def test_suggestion_is_withdrawn_once_the_registration_is_paid(desk: EventPaymentsClient):
-    ada = await order_by_transfer(desk.platform, desk.event, "Ada")
-    await desk.send("Gift;25,00")
-    (question,) = await desk.questions()
+async def test_suggestion_is_withdrawn_once_the_registration_is_paid(payments_client: EventPaymentsClient):
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
+    await payments_client.send("Gift;25,00")
+    (question,) = await payments_client.questions()
     assert question["suggested_by"] == "amount"
-    await desk.send(f"{ada['payment']['reference']};25,00")
-    (question,) = await desk.questions()
+    await payments_client.send(f"{ada['payment']['reference']};25,00")
+    (question,) = await payments_client.questions()
     assert (question["suggested_by"], question["suggestion"]) == ("", [])
-    refused = await desk.answer(question)
+    refused = await payments_client.answer(question)
     assert (refused.status_code, refused.json()["errors"][0]["field"]) == (422, "/parts")
-    assert await desk.balance(ada) == ("confirmed", 2500, 0)
+    assert await payments_client.balance(ada) == ("confirmed", 2500, 0)
 
 
 @pytest.mark.parametrize("provider", ["stripe", "practice"])

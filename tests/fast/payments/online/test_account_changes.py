@@ -27,7 +27,7 @@ async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
         await shop.skip_days(30)
         await shop.books(MARCH)
         first = await shop.connect("rk_live_2", unreadable_resources=unreadable)
-        shop.double.move("charge", 10_000)
+        shop.double.record_transaction("charge", 10_000)
         shop.double.moved[0].at_s = 1
         await shop.buy("Bo", 2)
         await shop.cancel(ada)

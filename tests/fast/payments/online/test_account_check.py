@@ -14,8 +14,8 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.account_checks import replay
 from tests.support.payments.restores import restorable_shop
 
-CHECK = "/v1/payment-account/check"
-TOKEN = mollie.MollieDouble.token_permissions
+CHECK_PATH = "/v1/payment-account/check"
+MOLLIE_PERMISSIONS = mollie.MollieDouble.token_permissions
 TEST_KEYS = {"stripe": "rk_test_1", "mollie": "test_1"}
 FAULTS = [
     ("stripe", {"secret": "rk_live_rolled"}, "key", "Create a new one"),
@@ -34,8 +34,8 @@ FAULTS = [
     ("stripe", {"endpoint": ""}, "webhook", "not set up"),
     ("stripe", {"endpoint_status": "disabled"}, "webhook", "Enable it"),
     ("stripe", {"endpoint_events": ["checkout.session.completed"]}, "webhook", "lacks the following events"),
-    ("mollie", {"token_permissions": TOKEN - {"balances.read"}}, "balance", "balances.read"),
-    ("mollie", {"token_permissions": TOKEN - {"refunds.read"}}, "payouts", "refunds.read"),
+    ("mollie", {"token_permissions": MOLLIE_PERMISSIONS - {"balances.read"}}, "balance", "balances.read"),
+    ("mollie", {"token_permissions": MOLLIE_PERMISSIONS - {"refunds.read"}}, "payouts", "refunds.read"),
     ("mollie", {"activated": {"paypal": mollie.DIGITS}}, "method/creditcard", "Activate it"),
 ]
 """Cases of (provider, attributes to set on the fake, steps that fail, text expected in the advice)."""
@@ -50,13 +50,13 @@ def states(report):
     return {step["name"]: step["state"] for step in report["steps"]}
 
 
-def unpassed(report):
+def reasons_by_unpassed_step(report):
     return {step["name"]: step["reason"] for step in report["steps"] if step["state"] != "passed"}
 
 
 async def follow_instructions(shop):
     """Run the check of a test key as an organizer would."""
-    report = await shop.post(CHECK)
+    report = await shop.post(CHECK_PATH)
     for _ in range(8):
         for step in report["steps"]:
             page = step["url"].rpartition("/")[2]
@@ -65,7 +65,7 @@ async def follow_instructions(shop):
             if step["reason"] in ("pay_disputed", "charge_back"):
                 shop.double.dispute(page)
         await shop.settle()
-        report = await shop.post(f"{CHECK}/continue")
+        report = await shop.post(f"{CHECK_PATH}/continue")
         if "waiting" not in states(report).values():
             break
     return report
@@ -78,8 +78,8 @@ async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fi
     async with restorable_shop(provider) as shop:
         await set_up(shop)
         vars(shop.double).update(fault)
-        report = await shop.post(CHECK)
-        assert (report["state"], list(unpassed(report))) == ("failed", failed.split())
+        report = await shop.post(CHECK_PATH)
+        assert (report["state"], list(reasons_by_unpassed_step(report))) == ("failed", failed.split())
         assert all(fix in step["advice"] for step in report["steps"] if step["reason"])
         assert await replay(report) == states(report)
 
@@ -99,9 +99,9 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
             await shop.get("/v1/journal"),
             await shop.get("/v1/journal/provider"),
         )
-        await shop.post(CHECK)
-        report = await shop.post(f"{CHECK}/continue")
-        assert (report["state"], unpassed(report)) == ("passed", {})
+        await shop.post(CHECK_PATH)
+        report = await shop.post(f"{CHECK_PATH}/continue")
+        assert (report["state"], reasons_by_unpassed_step(report)) == ("passed", {})
         assert (
             shop.double.moved,
             await shop.get("/v1/journal"),
@@ -122,7 +122,7 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
         await shop.connect(TEST_KEYS[provider], listed=2)
         await set_up(shop)
         report = await follow_instructions(shop)
-        assert (unpassed(report), report["steps"][-1]["name"]) == ({}, "test_balance")
+        assert (reasons_by_unpassed_step(report), report["steps"][-1]["name"]) == ({}, "test_balance")
         assert [moved.kind for moved in shop.double.moved] == ["charge", "refund", "charge", "dispute"]
         assert (
             (await shop.get("/v1/journal"))["items"]
@@ -140,9 +140,11 @@ async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(m
         await shop.connect("rk_test_1")
         await set_up(shop)
         shop.double.signing_secret = "whsec_rolled"
-        listed = shop.double._moved
-        monkeypatch.setattr(shop.double, "_moved", lambda *arguments: listed(*arguments) | {"fee": 0})
-        assert unpassed(await follow_instructions(shop)) == {
+        listed = shop.double._expanded_transaction
+        monkeypatch.setattr(
+            shop.double, "_expanded_transaction", lambda *arguments: listed(*arguments) | {"fee": 0}
+        )
+        assert reasons_by_unpassed_step(await follow_instructions(shop)) == {
             "test_webhook": "no_delivery",
             "test_balance": "unbalanced",
         }
@@ -159,7 +161,7 @@ async def test_the_console_shows_the_check_until_the_account_changes():
         assert "cannot be reached" in await owner.send({}, f"{page}/check")
         shop.reachable = True
         assert "found no problem" in await owner.send({}, f"{page}/check")
-        assert (await owner.client.get(f"{page}/check/file")).json() == await shop.get(CHECK)
+        assert (await owner.client.get(f"{page}/check/file")).json() == await shop.get(CHECK_PATH)
         assert "found no problem" in await owner.open(page)
         await shop.settle()
         await set_up(shop)

@@ -486,7 +486,7 @@ async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monke
         progress = ada.platform.service.base.submitter.gateway.progress[0]
         with monkeypatch.context() as patch:
             patch.setattr(progress, "rules_version", 10)
-            patch.setattr(type(progress), "adopted", lambda _self, _version: None)
+            patch.setattr(type(progress), "record_rules_version", lambda _self, _version: None)
             await ada.refund_ticket()
             await ada.fail()
         await cancel_as_attendee(ada.platform, ada.link)

@@ -1,7 +1,7 @@
 """Tests that refunds and their mails go to the payer after a ticket transfer, and of the refund terms shown.
 
-Ada pays €25 through a simulated provider and transfers the ticket to Bo. `STEPS` are refund terms of 50%.
-Version 10 of the decision rules did not record the payer, who then gets a separate, direct mail;
+Ada pays €25 through a simulated provider and transfers the ticket to Bo. `HALF_REFUND_TERMS` are refund terms
+of 50%. Version 10 of the decision rules did not record the payer, who then gets a separate, direct mail;
 `series_mails` lists those mails.
 """
 
@@ -14,7 +14,7 @@ import pytest
 from tests.support.notification.mails import mail_text
 from tests.support.payments.refunds import (
     BO,
-    STEPS,
+    HALF_REFUND_TERMS,
     buy_online,
     cancel_as_attendee,
     fail_first_refund,
@@ -41,7 +41,7 @@ from veltrix.registrations.transfers import follow_transfers
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 TO_OTHER_PAYER = "What someone else paid is refunded to them."
-WITH_DINNER = STEPS | {
+WITH_DINNER = HALF_REFUND_TERMS | {
     "categories": [
         {"key": "std", "price": {"amount_minor": 2500}},
         {"key": "dinner", "addon_to": [], "price": {"amount_minor": 1000}},
@@ -81,7 +81,7 @@ async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(whole, upda
         if updates:
             await platform.adopt_newest_rules()
         refund = await refund_part(platform, holder, payment)
-        await eventually(lambda: has_letters(platform))
+        await eventually(lambda: has_direct_mails(platform))
         ((to, subject, text),) = series_mails(platform)
         assert (to, subject) == ("ada@example.org", "€10 refund: Party")
         assert "Your refund is on its way" in text
@@ -89,7 +89,7 @@ async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(whole, upda
         await wait_for_refund_state(platform, event, refund, "on_its_way", "done")
         provider.fail_refund(refund)
         await send_payment_webhook(platform, payment)
-        await eventually(lambda: has_letters(platform, 2))
+        await eventually(lambda: has_direct_mails(platform, 2))
         assert series_mails(platform)[-1][1] == "Refund failed: Party"
         assert first_refund != refund
 
@@ -107,7 +107,7 @@ async def test_payer_recorded_in_the_ledger_gets_no_extra_mail():
 
 
 async def test_payers_page_shows_the_refund_without_naming_the_holder():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         page = f"/r/{link}?lang=en"
         (seat,) = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
@@ -233,13 +233,13 @@ async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, ru
         ] == []
 
 
-async def has_letters(platform, count=1):
+async def has_direct_mails(platform, count=1):
     """Return whether at least `count` direct mails were written."""
     return len(series_mails(platform)) >= count
 
 
 async def test_refund_deadline_moves_with_the_event():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, _ = await buy_online(platform, provider, event)
         event_path, page = f"/v1/events/{event}", f"/r/{link}/cancel?lang=en"
         view = (await platform.organizer.get(event_path)).json()
@@ -254,7 +254,7 @@ async def test_refund_deadline_moves_with_the_event():
 
 
 async def test_refund_deadline_is_not_after_an_event_that_moved_earlier():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, _ = await buy_online(platform, provider, event)
         body = {"starts_at": "2029-01-02T18:00", "ends_at": "2029-01-02T20:00", "full_refund_until": None}
         moved = await platform.organizer.patch(f"/v1/events/{event}", json=body)
@@ -297,7 +297,7 @@ async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(whole):
         (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
         payment = view["payment"]["money"][0]["reference"]
         await refund_part(platform, holder, payment)
-        await eventually(lambda: has_letters(platform))
+        await eventually(lambda: has_direct_mails(platform))
         ((to, subject, text),) = series_mails(platform)
         assert (to, subject) == ("ada@example.org", "€10 refund: Party")
         assert "This is a test order: no real money moved" in text
@@ -317,7 +317,7 @@ async def test_event_change_mail_promises_the_refund_to_the_payer():
 
 
 async def test_mails_after_the_event_omit_the_refund_terms():
-    async with online_shop(**STEPS) as (platform, provider, event):
+    async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, _, _ = await buy_online(platform, provider, event)
         stored = await platform.service.base.ports.queries.registration(registration)
         event_state = (await platform.service.base.event_cache.latest(event)).event

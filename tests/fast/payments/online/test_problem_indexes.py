@@ -19,11 +19,11 @@ SLOW_S = 10
 """A delay in which a worker can finish the same payment."""
 
 
-async def waiting(shop):
+async def waiting_amounts(shop):
     return [total["amount_minor"] for total in (await shop.get("/v1/waiting-refunds"))["sums"]]
 
 
-async def owed(shop):
+async def owed_amounts(shop):
     payments = (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"]
     return [refund["amount_minor"] for payment in payments for refund in payment["refunds"] if refund["owed"]]
 
@@ -83,7 +83,7 @@ async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
         monkeypatch.undo()
         shop.double.notices.clear()
         await shop.start_again()
-        assert (await waiting(shop), states_at_provider(shop, ada)) == ([2000], ["queued"])
+        assert (await waiting_amounts(shop), states_at_provider(shop, ada)) == ([2000], ["queued"])
 
 
 @in_simulated_time
@@ -96,7 +96,7 @@ async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypat
         await retry(shop, ada)
         await shop.settle()
         assert delayed
-        assert (await waiting(shop), states_at_provider(shop, ada)) == ([2000], ["failed", "queued"])
+        assert (await waiting_amounts(shop), states_at_provider(shop, ada)) == ([2000], ["failed", "queued"])
 
 
 @pytest.mark.parametrize(
@@ -114,5 +114,5 @@ async def test_a_retry_that_fails_before_its_request_ends_stays_listed_as_owed(o
         assert delayed and not request.done()
         await fail_last_refund(shop, ada)
         await request
-        assert (await owed(shop), await waiting(shop)) == ([2000], [])
+        assert (await owed_amounts(shop), await waiting_amounts(shop)) == ([2000], [])
         assert states_at_provider(shop, ada) == ["failed", "failed"]

@@ -18,7 +18,7 @@ import pytest
 
 from tests.payment_doubles import mollie
 from tests.support.outages import advance_hours, in_simulated_time, stalled_kinds
-from tests.support.payments.restores import EVENT, RECORDS, restorable_shop
+from tests.support.payments.restores import EVENT, RECORD_STORES, restorable_shop
 from tests.support.platform import new_idempotency_key, notices_of
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE
@@ -36,11 +36,11 @@ async def skip_days(days):
     await asyncio.sleep(3)
 
 
-async def waiting(shop):
+async def waiting_amounts(shop):
     return [total["amount_minor"] for total in (await shop.get("/v1/waiting-refunds"))["sums"]]
 
 
-async def books(shop):
+async def payment_totals(shop):
     (sums,) = (await shop.get(f"/v1/events/{shop.event}/payment-books"))["items"]
     return sums
 
@@ -55,7 +55,7 @@ async def refund_mails(shop):
     return (await notices_of(shop.platform))[NoticeKind.REFUNDED]
 
 
-async def page_of(shop, buyer):
+async def order_page_text(shop, buyer):
     return (await shop.platform.public.get(f"/r/{buyer.link}")).text
 
 
@@ -90,11 +90,11 @@ async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(
             await shop.post(f"/v1/registrations/{buyer.id}/money-returns")
         await advance_hours(hours=20 * 24)
         assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((2500, 0), 0)
-        page = await page_of(shop, ada)
+        page = await order_page_text(shop, ada)
         assert "was refunded" not in page and "10 days" not in page
         (refund,) = (await shop.get(f"/v1/events/{shop.event}/online-payments"))["items"][0]["refunds"]
         assert (refund["state"], refund["awaits_balance"]) == ("requested", True)
-        sums = await books(shop)
+        sums = await payment_totals(shop)
         assert (sums["refunded_minor"], sums["waiting_minor"]) == (0, 5000)
         file = await platform.organizer.get(f"/v1/events/{shop.event}/payment-books/file?format=csv")
         assert sum(int(row["amount_minor"]) for row in csv.DictReader(io.StringIO(file.text))) == 5000
@@ -108,8 +108,8 @@ async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(
         shop.double.top_up()
         await shop.settle()
         assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((0, 2500), 2)
-        assert "€25 was refunded" in await page_of(shop, ada)
-        assert (shop.refunds(ada), (await books(shop))["refunded_minor"]) == ([2500], 5000)
+        assert "€25 was refunded" in await order_page_text(shop, ada)
+        assert (shop.refunds(ada), (await payment_totals(shop))["refunded_minor"]) == ([2500], 5000)
         assert "top up" not in await shop.console()
 
 
@@ -126,7 +126,7 @@ async def test_a_waiting_refund_that_fails_is_owed_again(provider):
         await skip_days(4)
         (problem,) = (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"]
         assert [(refund["owed"], refund["amount_minor"]) for refund in problem["refunds"]] == [(True, 2000)]
-        assert (await sending_and_sent(shop, ada), await waiting(shop)) == ((0, 0), [])
+        assert (await sending_and_sent(shop, ada), await waiting_amounts(shop)) == ((0, 0), [])
         assert len(await unresolved_refunds(shop.platform.documents, shop.clock.now_ms())) == 1
 
 
@@ -141,11 +141,11 @@ async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
             await shop.cancel(buyer)
         shop.double.dispute(ada.page)
         await shop.settle()
-        assert await waiting(shop) == [2000]
+        assert await waiting_amounts(shop) == [2000]
         shop.double.top_up()
         await shop.settle()
         assert [shop.double.payments[buyer.page].refunded for buyer in (ada, bo)] == [0, 20]
-        assert "isn’t refunded a second time" in await page_of(shop, ada)
+        assert "isn’t refunded a second time" in await order_page_text(shop, ada)
 
 
 @in_simulated_time
@@ -162,7 +162,10 @@ async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe
         assert "top up your balance" not in overview
         shop.double.fail_queued_refunds()
         await shop.settle()
-        assert (await waiting(shop), (await notices_of(shop.platform))[NoticeKind.REFUND_FAILED]) == ([], 0)
+        assert (await waiting_amounts(shop), (await notices_of(shop.platform))[NoticeKind.REFUND_FAILED]) == (
+            [],
+            0,
+        )
 
 
 @PROVIDERS
@@ -198,7 +201,7 @@ async def test_a_refund_that_mollie_postpones_is_not_counted_and_ends_with_a_dis
         ada = await shop.buy("Ada", 2)
         await shop.cancel(ada, last_seat=True)
         await shop.cancel(ada)
-        sums = await books(shop)
+        sums = await payment_totals(shop)
         assert (sums["refunded_minor"], sums["waiting_minor"]) == (2000, 2000)
         shop.double.dispute(ada.page)
         await shop.settle()
@@ -247,11 +250,11 @@ async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
-        assert await waiting(shop) == [2000]
+        assert await waiting_amounts(shop) == [2000]
         await shop.platform.adopt_newest_rules()
         shop.double.top_up()
         await shop.settle()
-        assert (await waiting(shop), shop.refunds(ada), await refund_mails(shop)) == ([], [2000], 1)
+        assert (await waiting_amounts(shop), shop.refunds(ada), await refund_mails(shop)) == ([], [2000], 1)
 
 
 @pytest.mark.parametrize("loses_records", [False, True])
@@ -265,12 +268,12 @@ async def test_a_dashboard_refund_may_wait_for_balance_too(loses_records):
         shop.double.refund_in_dashboard(ada.page, 1000)
         await shop.settle()
         if loses_records:
-            await shop.restore(backup, RECORDS)
+            await shop.restore(backup, RECORD_STORES)
             await shop.start()
-        assert (await sending_and_sent(shop, ada), await waiting(shop)) == ((1000, 0), [1000])
+        assert (await sending_and_sent(shop, ada), await waiting_amounts(shop)) == ((1000, 0), [1000])
         shop.double.top_up()
         await shop.settle()
-        assert (await sending_and_sent(shop, ada), await waiting(shop)) == ((0, 1000), [])
+        assert (await sending_and_sent(shop, ada), await waiting_amounts(shop)) == ((0, 1000), [])
 
 
 @in_simulated_time
@@ -284,10 +287,14 @@ async def test_the_refund_of_an_unknown_payment_may_wait_for_balance():
         shop.double.has_balance = False
         item = await shop.settle_item((await shop.unaccounted())[0], "refund")
         await advance_hours(hours=25)
-        assert (item["state"], item["amount_minor"], await waiting(shop)) == ("refunding", 2500, [2500])
+        assert (item["state"], item["amount_minor"], await waiting_amounts(shop)) == (
+            "refunding",
+            2500,
+            [2500],
+        )
         shop.double.top_up()
         await advance_hours(hours=25)
-        assert (shop.refunds(gus), await shop.unaccounted(), await waiting(shop)) == ([2500], [], [])
+        assert (shop.refunds(gus), await shop.unaccounted(), await waiting_amounts(shop)) == ([2500], [], [])
 
 
 @pytest.mark.parametrize("has_webhook", [True, False])
@@ -305,15 +312,15 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
         shop.double.refund_in_dashboard(bo.page, 5000)
         if has_webhook:
             await shop.settle()
-            assert (await books(shop))["refunded_minor"] == 7500
+            assert (await payment_totals(shop))["refunded_minor"] == 7500
             assert "2 online payments or refunds are unaccounted for" in await shop.console()
         shop.double.notices.clear()
         await shop.cancel(ada, last_seat=True)
         await shop.cancel(bo)
         assert (shop.refunds(ada), shop.refunds(bo)) == ([2500], [5000])
         assert [await shop.balance(buyer) for buyer in (ada, bo)] == [("confirmed", 2500), ("cancelled", 0)]
-        assert ((await books(shop))["refunded_minor"], await shop.unaccounted()) == (7500, [])
-        page = await page_of(shop, bo)
+        assert ((await payment_totals(shop))["refunded_minor"], await shop.unaccounted()) == (7500, [])
+        page = await order_page_text(shop, bo)
         assert "€50 was refunded" in page and "another way" not in page
         assert "to refund" not in await shop.console(f"/people/{bo.id}")
         assert (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"] == []
@@ -328,7 +335,10 @@ async def test_a_dashboard_refund_that_fails_is_noticed_by_its_webhook(provider)
         await shop.settle()
         shop.double.settle_refund(shop.double.payments[ada.page].refunds[0].id, "failed")
         await shop.settle()
-        assert (await shop.balance(ada), (await books(shop))["refunded_minor"]) == (("confirmed", 2500), 0)
+        assert (await shop.balance(ada), (await payment_totals(shop))["refunded_minor"]) == (
+            ("confirmed", 2500),
+            0,
+        )
 
 
 @PROVIDERS
@@ -343,7 +353,7 @@ async def test_a_payout_is_in_its_own_currency_and_an_event_in_that_of_its_ticke
         await shop.settle()
         shop.double.pay_out("EUR")
         assert await payout_parts(shop) == ({"payment": 50_000, "refund": -5_000, "dispute": -25_000}, 0)
-        assert await books(shop) == {
+        assert await payment_totals(shop) == {
             "currency": "CZK", "payments": 2, "paid_minor": 1_250_000, "refunded_minor": 125_000,
             "withdrawn_minor": 625_000, "fee_minor": 0, "left_minor": 500_000, "fees_unknown": 2,
         }  # fmt: skip
@@ -358,15 +368,19 @@ async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
         shop.double.dispute(ada.page)
         await shop.settle()
         await shop.cancel(ada)
-        assert (shop.refunds(ada), await refund_mails(shop), (await books(shop))["left_minor"]) == ([], 0, 0)
+        assert (shop.refunds(ada), await refund_mails(shop), (await payment_totals(shop))["left_minor"]) == (
+            [],
+            0,
+            0,
+        )
         assert "Respond at your payment provider" in await shop.console("/payments")
         shop.double.exchange_rate = Decimal("1.04")
         shop.double.win_dispute(ada.page)
         await shop.settle()
         assert "Respond at" not in await shop.console("/payments")
         assert "You have won the dispute" in await shop.console(f"/people/{ada.id}")
-        assert "a second time" not in await page_of(shop, ada)
-        assert (shop.refunds(ada), (await books(shop))["withdrawn_minor"]) == ([2000], 0)
+        assert "a second time" not in await order_page_text(shop, ada)
+        assert (shop.refunds(ada), (await payment_totals(shop))["withdrawn_minor"]) == ([2000], 0)
 
 
 @PROVIDERS
@@ -389,7 +403,7 @@ async def test_charged_back_amount_is_not_listed_as_a_refund_to_make(provider):
         await shop.settle()
         assert "€20 to refund" in await shop.console()
         assert (await shop.console("/payments")).count("Refunded another way") == 1
-        assert shop.refunds(ada) == [] and "charged back by the bank" in await page_of(shop, ada)
+        assert shop.refunds(ada) == [] and "charged back by the bank" in await order_page_text(shop, ada)
 
 
 @in_simulated_time
@@ -434,7 +448,7 @@ async def test_polling_of_old_payments_backs_off(provider):
             for _ in range(30 if month < 2 else 3):
                 await skip_days(1 if month < 2 else 10)
             reads = shop.double.asked[before:]
-            account_reads = sum(read.steps[0].startswith(("balance", "disputes")) for read in reads)
+            account_reads = sum(read.path_segments[0].startswith(("balance", "disputes")) for read in reads)
             assert account_reads <= 4 * 31
             reads_by_month.append(len(reads) - account_reads)
         assert 0 < reads_by_month[0] <= 5 * len(buyers)
@@ -451,4 +465,4 @@ async def test_a_dispute_is_found_without_its_webhook(provider):
         await skip_days(20)
         shop.double.dispute(ada.page)
         await skip_days(41)
-        assert (await books(shop))["withdrawn_minor"] == 2500
+        assert (await payment_totals(shop))["withdrawn_minor"] == 2500

@@ -1,7 +1,7 @@
 """Tests of reconciliation with the payment provider after a restore or a refund in the provider's dashboard.
 
 Missing payments and refunds are recorded ("taken over"), and the rest is reported as open items for the
-organizer. A `RECORDS` restore resets the payment records but keeps the command log.
+organizer. A `RECORD_STORES` restore resets the payment records but keeps the command log.
 
 `shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
 webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. A booking covers
@@ -22,7 +22,7 @@ from tests.support.invoices.business import COMPANY, SELLER, workbook_rows
 from tests.support.outages import advance_hours, in_simulated_time
 from tests.support.payments.refund_files import RefundFileClient
 from tests.support.payments.refunds import cancel_as_attendee
-from tests.support.payments.restores import EVENT, EVERYTHING, RECORDS, Buyer, restorable_shop
+from tests.support.payments.restores import ALL_STORES, EVENT, RECORD_STORES, Buyer, restorable_shop
 from tests.support.platform import EVENT as PLAIN_EVENT
 from tests.support.platform import notices_of, person
 from tests.support.series.bookings import book, booking, paid_dates
@@ -33,7 +33,7 @@ from veltrix.payments.online.refunds import OnlineRefundProcessor
 
 RULES = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
-PARTS = pytest.mark.parametrize("parts", [EVERYTHING, RECORDS], ids=["everything", "records"])
+RESTORE_SCOPES = pytest.mark.parametrize("parts", [ALL_STORES, RECORD_STORES], ids=["everything", "records"])
 
 
 def open_payment_items(report):
@@ -111,7 +111,7 @@ async def test_records_that_are_older_than_the_log_are_completed(rules_version):
         shop.reachable = True
         assert shop.double.pay(dan.page)
 
-        assert open_payment_items(await shop.restore(backup, RECORDS)) == []
+        assert open_payment_items(await shop.restore(backup, RECORD_STORES)) == []
         await shop.start()
         await shop.pay(await shop.check_out(eve))
         assert [(await shop.balance(buyer))[1] for buyer in (ada, bo, cleo, dan, eve)] == [
@@ -136,7 +136,7 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
         backup = await shop.back_up()
         shop.double.faults.extend([Fault.BUSY] * 100)
         await shop.cancel(ada)
-        await shop.restore(backup, RECORDS)
+        await shop.restore(backup, RECORD_STORES)
         shop.double.faults.clear()
         await shop.start()
         assert (shop.refunds(ada), await shop.balance(ada)) == ([2000], ("cancelled", 500))
@@ -213,7 +213,7 @@ async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_versio
         backup = await shop.back_up()
         await shop.check_out(ada)
         await shop.check_out(dates[0])
-        await shop.restore(backup, RECORDS)
+        await shop.restore(backup, RECORD_STORES)
         await shop.start()
         await asyncio.sleep(35 * 60)
         assert [await shop.balance(buyer) for buyer in (ada, *dates)] == [("expired", 0)] * 3
@@ -230,7 +230,7 @@ async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s)
         ends_s = shop.clock.now_s() + 30 * 60
         backup = await shop.back_up()
         await shop.check_out(ada)
-        await shop.restore(backup, RECORDS)
+        await shop.restore(backup, RECORD_STORES)
         await shop.start()
         await asyncio.sleep(ends_s - 5 - shop.clock.now_s())
         assert shop.double.pay(ada.page)
@@ -242,7 +242,7 @@ async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s)
         assert await shop.balance(ada) == ("confirmed", 2500)
 
 
-@PARTS
+@RESTORE_SCOPES
 @PROVIDERS
 @in_simulated_time
 async def test_a_payment_for_several_dates_is_divided_again(provider, parts):
@@ -289,7 +289,7 @@ async def test_lost_record_of_a_combined_refund_is_rebuilt_from_the_ledger(recor
         with monkeypatch.context() as patch:
             patch.setattr(OnlineRefundProcessor, "_record_result", record_some)
             await cancel_together(shop, dates)
-            assert open_payment_items(await shop.restore(backup, RECORDS)) == []
+            assert open_payment_items(await shop.restore(backup, RECORD_STORES)) == []
         await shop.start()
         assert shop.refunds(dates[0]) == [6000]
         assert [await shop.balance(date) for date in dates] == [("cancelled", 500)] * 3

@@ -23,7 +23,7 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.ports.payment_provider import RateLimit
 
-SECONDS = 120
+DURATION_S = 120
 
 
 async def saturate(limit, endpoints, processes=1):
@@ -48,7 +48,7 @@ async def saturate(limit, endpoints, processes=1):
                 for key in ("total", endpoint):
                     recent[key].append(clock.monotonic_s())
 
-    throttles, end_s = [ProviderThrottle(clock) for _ in range(processes)], clock.monotonic_s() + SECONDS
+    throttles, end_s = [ProviderThrottle(clock) for _ in range(processes)], clock.monotonic_s() + DURATION_S
     for throttle in throttles:
         throttle.limit = limit
     await asyncio.gather(*(send(process, endpoint) for process in range(processes) for endpoint in endpoints))
@@ -68,7 +68,7 @@ async def saturate(limit, endpoints, processes=1):
 async def test_one_process_uses_90_percent_of_the_limit_without_refusals(limit):
     accepted, refused = await saturate(limit, [Endpoint.CHECKOUT, Endpoint.STATUS])
     assert refused == 0
-    assert min(accepted.values()) > 0.9 * min(limit.endpoint, limit.total / 2) * SECONDS
+    assert min(accepted.values()) > 0.9 * min(limit.endpoint, limit.total / 2) * DURATION_S
 
 
 @in_simulated_time
@@ -77,14 +77,14 @@ async def test_confirmations_come_first_and_nothing_starves():
     accepted, refused = await saturate(RateLimit(), [*Endpoint] * 10)
     assert refused == 0
     assert accepted[0, Endpoint.STATUS] > accepted.total() / 2
-    assert min(accepted[0, endpoint] for endpoint in Endpoint) > SECONDS
+    assert min(accepted[0, endpoint] for endpoint in Endpoint) > DURATION_S
 
 
 @pytest.mark.parametrize("processes", [2, 4])
 @in_simulated_time
 async def test_processes_converge_to_fair_shares_with_few_refusals(processes):
     accepted, refused = await saturate(RateLimit(), [Endpoint.CHECKOUT], processes)
-    assert accepted.total() > 0.85 * RateLimit().total * SECONDS
+    assert accepted.total() > 0.85 * RateLimit().total * DURATION_S
     assert refused < 0.1 * accepted.total()
     assert min(accepted.values()) > 0.5 * max(accepted.values())
 

@@ -50,7 +50,7 @@ async def provider(tmp_path):
 
 
 @pytest.fixture
-def trusted(provider, monkeypatch):
+def trusted_provider(provider, monkeypatch):
     """Return the server after adding its CA to the trusted certificates."""
     monkeypatch.setattr(certifi, "where", lambda: provider.ca_file)
     return provider
@@ -62,37 +62,39 @@ async def test_untrusted_certificate_is_refused_before_sending(provider):
     assert provider.paths == []
 
 
-async def test_a_line_break_in_a_key_sends_nothing(trusted):
+async def test_a_line_break_in_a_key_sends_nothing(trusted_provider):
     """The rest of the key would be another header."""
     with pytest.raises(Unavailable, match="header"):
-        await transport.Transport("Stripe").send("GET", trusted.url, {"authorization": "a\r\nb: c"}, b"")
+        await transport.Transport("Stripe").send(
+            "GET", trusted_provider.url, {"authorization": "a\r\nb: c"}, b""
+        )
 
 
-async def test_a_long_chunked_response_is_read_completely(trusted):
+async def test_a_long_chunked_response_is_read_completely(trusted_provider):
     """The same HTTP client truncates responses to webhooks."""
-    assert await trusted.post("/long") == (200, b"x" * 0x50000)
+    assert await trusted_provider.post("/long") == (200, b"x" * 0x50000)
 
 
-async def test_proxy_variables_and_redirects_are_ignored(trusted, monkeypatch):
+async def test_proxy_variables_and_redirects_are_ignored(trusted_provider, monkeypatch):
     """The key goes only to the provider."""
-    monkeypatch.setenv("https_proxy", trusted.url.replace("https", "http"))
+    monkeypatch.setenv("https_proxy", trusted_provider.url.replace("https", "http"))
     monkeypatch.setenv("no_proxy", "")
-    assert await trusted.post("/ok") == (200, b"{}")
-    assert await trusted.post("/moved") == (307, b"")
+    assert await trusted_provider.post("/ok") == (200, b"{}")
+    assert await trusted_provider.post("/moved") == (307, b"")
 
 
 @pytest.mark.parametrize("path", ["/dropped", "/truncated", "/garbled"])
-async def test_a_request_with_a_broken_response_is_not_resent(trusted, path):
-    await trusted.post("/ok")
+async def test_a_request_with_a_broken_response_is_not_resent(trusted_provider, path):
+    await trusted_provider.post("/ok")
     with pytest.raises(OutcomeUnknown):
-        await trusted.post(path)
-    assert trusted.paths == ["/ok", path]
+        await trusted_provider.post(path)
+    assert trusted_provider.paths == ["/ok", path]
 
 
-async def test_a_timeout_after_sending_has_an_unknown_outcome(trusted, monkeypatch):
+async def test_a_timeout_after_sending_has_an_unknown_outcome(trusted_provider, monkeypatch):
     """The provider may still be working on the request."""
-    request, loop = asyncio.create_task(trusted.post("/silent")), asyncio.get_running_loop()
-    while not (trusted.paths or request.done()):  # noqa: ASYNC110 - the server has no event
+    request, loop = asyncio.create_task(trusted_provider.post("/silent")), asyncio.get_running_loop()
+    while not (trusted_provider.paths or request.done()):  # noqa: ASYNC110 - the server has no event
         await asyncio.sleep(0.01)
     time = loop.time
     monkeypatch.setattr(loop, "time", lambda: time() + 60)

@@ -16,7 +16,7 @@ def bodies(mail):
     return [mail.get_body((kind,)).get_content() for kind in ("plain", "html")]
 
 
-def entries(calendar):
+def calendar_entries(calendar):
     return [(entry["uid"], entry.start, entry.end) for entry in icalendar.Calendar.from_ical(calendar).events]
 
 
@@ -42,8 +42,10 @@ async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets(
         assert "19:00" not in (await platform.public.get(f"/r/{links[0]}")).text
         (file,) = mail.iter_attachments()
         downloads = [(await platform.public.get(f"/r/{link}/calendar.ics")).text for link in links]
-        assert entries(file.get_content()) == [entry for download in downloads for entry in entries(download)]
-        assert [start.minute for _, start, _ in entries(file.get_content())] == [20, 40] * 3
+        assert calendar_entries(file.get_content()) == [
+            entry for download in downloads for entry in calendar_entries(download)
+        ]
+        assert [start.minute for _, start, _ in calendar_entries(file.get_content())] == [20, 40] * 3
 
 
 @pytest.mark.parametrize(("kind", "payment"), [("confirmed", "at_door"), ("held", "transfer")])

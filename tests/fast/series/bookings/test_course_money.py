@@ -64,7 +64,7 @@ async def wait_for_invoice(platform, first, total_minor):
     return (await platform.service.base.ports.queries.registration(first)).invoices[-1]
 
 
-async def move(platform, registration, day):
+async def reschedule_date(platform, registration, day):
     """Move the date of a registration to another day."""
     event = (await platform.service.base.ports.queries.registration(registration)).event
     times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
@@ -88,8 +88,8 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
         queries = platform.service.base.ports.queries
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         await cancel_course(platform, page_path)
-        await move(platform, ids[0], "2031-03-19")
-        await move(platform, ids[1], "2031-03-26")
+        await reschedule_date(platform, ids[0], "2031-03-19")
+        await reschedule_date(platform, ids[1], "2031-03-26")
         reconciler, first = platform.service.base.billing.reconciler, await queries.registration(ids[0])
 
         async def is_outdated():
@@ -103,7 +103,7 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
 
         await eventually(is_corrected)
         assert [line.day for line in (await wait_for_invoice(platform, ids[0], 7500)).lines] == days
-        await move(platform, ids[2], "2031-04-02")
+        await reschedule_date(platform, ids[2], "2031-04-02")
         assert not await is_outdated()
         assert len(await invoices(platform, ids[0])) == 3
 
@@ -211,7 +211,7 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(e
             return len(await invoices(platform, ids[0])) > 1
 
         await eventually(corrected)
-        await move(platform, ids[-1], "2031-04-23")
+        await reschedule_date(platform, ids[-1], "2031-04-23")
         await payments.send(f"{reference} late;{euros_late},00")
         (question,) = await payments.questions()
         assert (await payments.answer(question)).is_success

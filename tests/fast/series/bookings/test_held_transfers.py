@@ -27,7 +27,7 @@ DEADLINE_HOURS = 24 * ACCOUNT["days"]
 REQUEST, RECEIPT, CONFIRMATION = "Please pay", "Payment received", "You are registered for 3 dates"
 
 
-async def held_dates(platform, **changes):
+async def book_held_dates(platform, **changes):
     """Book three €25 events by transfer.
 
     Return the events, the first booked date and the payment reference.
@@ -94,7 +94,7 @@ def test_paid_dates_are_confirmed_and_unpaid_dates_expire(hours, euros, expected
 
     async def scenario(simulation):
         platform = simulation.platform
-        events, _, reference = await held_dates(platform)
+        events, _, reference = await book_held_dates(platform)
         await simulation.wait_hours(hours)
         for amount in euros:
             await EventPaymentsClient(platform, events[0]).send(f"{reference};{amount},00")
@@ -112,7 +112,7 @@ def test_each_partial_payment_sends_a_confirmation_for_the_dates_paid_so_far(hou
 
     async def scenario(simulation):
         platform = simulation.platform
-        events, _, reference = await held_dates(platform)
+        events, _, reference = await book_held_dates(platform)
         await EventPaymentsClient(platform, events[0]).send(f"{reference};25,00")
         await asyncio.sleep(60)
         assert calendar_sizes(platform) == [1]
@@ -130,7 +130,7 @@ def test_an_overdue_transfer_keeps_all_dates_for_the_grace_period():
 
     async def scenario(simulation):
         platform = simulation.platform
-        events, _, _ = await held_dates(platform, transfer_grace_days=5)
+        events, _, _ = await book_held_dates(platform, transfer_grace_days=5)
         await simulation.wait_hours(DEADLINE_HOURS + 24)
         assert await statuses(platform, events) == ["held"] * 3
         for order in await last_orders(platform, events):
@@ -150,7 +150,7 @@ def test_one_online_payment_replaces_the_transfer():
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        events, first, _ = await held_dates(platform, payment={"transfer": ACCOUNT, "online": {}})
+        events, first, _ = await book_held_dates(platform, payment={"transfer": ACCOUNT, "online": {}})
         assert "Pay €75 now for 3 dates" in (await platform.public.get(f"/r/{first['link']}")).text
         assert simulation.provider.pay((await start_online_payment(platform, first["link"]))["id"])
         await simulation.wait_hours(1)

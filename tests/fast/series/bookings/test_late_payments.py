@@ -28,7 +28,7 @@ both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 full_occurrences = pytest.mark.parametrize("full", [None, 0, 2])
 
 
-async def held_booking(platform):
+async def create_held_booking(platform):
     """Book three one-seat dates without paying. Return the event ids and the first registration's link."""
     assert (
         await platform.organizer.put(
@@ -40,7 +40,7 @@ async def held_booking(platform):
     return events, (await book(platform, booking(events, payment="online"))).json()["dates"][0]["link"]
 
 
-async def expire(simulation, events, full):
+async def expire_holds(simulation, events, full):
     """Wait until the holds have expired, then sell the seat of date number `full`, if given."""
     for _ in range(2):
         await simulation.wait_hours(25)
@@ -65,10 +65,10 @@ def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(full, rules
 
     async def scenario(simulation):
         platform, provider = simulation.platform, simulation.provider
-        events, link = await held_booking(platform)
+        events, link = await create_held_booking(platform)
         assert provider.pay((await start_online_payment(platform, link))["id"])
         provider.look = provider.close = unreachable
-        await expire(simulation, events, full)
+        await expire_holds(simulation, events, full)
         del provider.look, provider.close
         await asyncio.sleep(120)
         await check_all_or_nothing(simulation, events, full)
@@ -86,7 +86,7 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
 
     async def scenario(simulation):
         platform, provider = simulation.platform, simulation.provider
-        events, link = await held_booking(platform)
+        events, link = await create_held_booking(platform)
         assert provider.pay((await start_online_payment(platform, link))["id"])
         provider.look = provider.close = unreachable
         for event in events:
@@ -106,8 +106,8 @@ def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(full, rules):
 
     async def scenario(simulation):
         platform = simulation.platform
-        events, link = await held_booking(platform)
-        await expire(simulation, events, full)
+        events, link = await create_held_booking(platform)
+        await expire_holds(simulation, events, full)
         first = await platform.ledger.registration(platform.signer.read_link(link).registration)
         payments = EventPaymentsClient(platform, events[0])
         await payments.send(f"{payment_reference(first)};75,00")
@@ -126,8 +126,8 @@ def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(full, rules):
 def test_page_of_an_expired_booking_lists_all_its_dates():
 
     async def scenario(simulation):
-        events, link = await held_booking(simulation.platform)
-        await expire(simulation, events, None)
+        events, link = await create_held_booking(simulation.platform)
+        await expire_holds(simulation, events, None)
         page = await read(simulation.platform, f"/r/{link}")
         dates = re.search("Reservation expired .* This applies to: (.*) Order again", page)[1]
         assert len(dates.split(" · ")) == 3

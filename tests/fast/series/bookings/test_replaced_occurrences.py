@@ -60,7 +60,7 @@ async def pay_and_replace_last_date(platform, paid_minor):
     return (await registration(platform, re.findall(r"/r/(\w+)", taken.headers["location"])[0]))["id"]
 
 
-async def open_in_february(platform):
+async def unpaid_amounts_in_february(platform):
     """Return the unpaid amount of each open invoice in February's accounting export."""
     started = await platform.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
 
@@ -108,7 +108,7 @@ async def test_replacement_date_keeps_the_refund_account():
 async def test_replacement_leaves_the_previous_months_export_unchanged():
     async with invoicing_platform() as platform:
         await pay_and_replace_last_date(platform, 13500)
-        assert await open_in_february(platform) == [1500]
+        assert await unpaid_amounts_in_february(platform) == [1500]
         assert [row[-1] for row in (await sheets_of_month(platform, "2031-02"))[1]] == [135]
 
 
@@ -132,7 +132,7 @@ async def test_invoice_is_not_open_when_a_refund_precedes_its_correction_by_a_mo
         advance_clock_to(platform, "2031-03-01T00:05")
         await platform.organizer.post(f"{first}/invoices", json={"buyer": ADDRESS})
         assert len(await documents()) == 3
-        assert await open_in_february(platform) == []
+        assert await unpaid_amounts_in_february(platform) == []
 
 
 async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
@@ -149,7 +149,7 @@ async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
         advance_clock_to(platform, "2031-03-02T12:00")
         event = (await platform.organizer.get(first)).json()["registration"]["event"]
         await platform.organizer.post(f"/v1/events/{event}/cancel", json={})
-        assert await open_in_february(platform) == [15000]
+        assert await unpaid_amounts_in_february(platform) == [15000]
 
 
 async def test_cancelling_an_event_leaves_its_invoice_open_in_earlier_exports():
@@ -158,7 +158,7 @@ async def test_cancelling_an_event_leaves_its_invoice_open_in_earlier_exports():
         times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
         event = await platform.open_event(payment={"at_door": True}, **times)
         await request_invoice(platform, (await platform.register(event)).json()["registration"]["id"])
-        assert await open_in_february(platform) == [2500]
+        assert await unpaid_amounts_in_february(platform) == [2500]
         advance_clock_to(platform, "2031-03-02T12:00")
         await platform.organizer.post(f"/v1/events/{event}/cancel", json={})
-        assert await open_in_february(platform) == [2500]
+        assert await unpaid_amounts_in_february(platform) == [2500]

@@ -28,8 +28,8 @@ from tests.support.slots import MUSEUM, item
 from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-PASS = "visits-3"
-TIMED = {
+PASS_TICKET_TYPE = "visits-3"
+TIMED_ENTRY = {
     "categories": [ticket_type("std", 4000), {"key": "tour", "addon_to": []}],
     "programme": MUSEUM["programme"],
 }
@@ -42,7 +42,7 @@ async def create_pass_sale(platform, **changes):
     return series, sale, events
 
 
-async def visit(platform, link, event, **choices):
+async def book_visit(platform, link, event, **choices):
     """Book a date with the pass, and return the new registration."""
     return await registration(
         platform, accepted(await post_as_holder(platform, link, "visits", event=event, **choices))["link"]
@@ -53,8 +53,10 @@ async def test_passes_that_race_for_the_last_early_bird_place_all_get_a_place():
     """The pass's page still offers the date afterwards."""
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **EARLY_BIRD)
-        *links, late = [await paid_order(platform, sale, f"P{number}", 1, PASS) for number in range(4)]
-        orders = await asyncio.gather(*(visit(platform, link, events[1]) for link in links))
+        *links, late = [
+            await paid_order(platform, sale, f"P{number}", 1, PASS_TICKET_TYPE) for number in range(4)
+        ]
+        orders = await asyncio.gather(*(book_visit(platform, link, events[1]) for link in links))
         seats = [order["seats"][0] for order in orders]
         assert sorted(seat["category"] for seat in seats) == ["early", "early", "std"]
         assert {seat["price"]["amount_minor"] for seat in seats} == {0}
@@ -73,8 +75,8 @@ async def test_pass_falls_back_to_the_next_price_step_but_not_to_another_ticket_
                 ticket_type("box", 9000, ["box"]),
             ],
         )
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
-        await visit(platform, link, events[1])
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
+        await book_visit(platform, link, events[1])
         assert (await book(platform, link, events[1])).json()["type"].endswith("full")
         assert accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["left"] == 2
 
@@ -98,37 +100,39 @@ async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none
             assert "access_code_required" in (await platform.register(sale, person(category=category))).text
             link = await paid_order(platform, sale, "Ada", 1, category, access_code="member")
             assert (await registration(platform, link))["payment"]["total_minor"] == 3000
-            assert (await visit(platform, link, events[1]))["status"] == "confirmed"
+            assert (await book_visit(platform, link, events[1]))["status"] == "confirmed"
 
 
 async def test_pass_sale_requires_an_access_code_only_while_the_dates_do():
     """A pass that was bought before keeps working."""
     async with running_platform() as platform:
         series, sale, events = await create_pass_sale(platform)
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
 
         async def set_codes(*codes):
             await change_later_dates(platform, series, 0, access_codes=codes)
 
         await set_codes({"code": "MEMBER"})
-        assert "access_code_required" in (await platform.register(sale, person("Bo", 1, PASS))).text
-        await paid_order(platform, sale, "Bo", 1, PASS, access_code="MEMBER")
-        await visit(platform, link, events[1])
+        assert (
+            "access_code_required" in (await platform.register(sale, person("Bo", 1, PASS_TICKET_TYPE))).text
+        )
+        await paid_order(platform, sale, "Bo", 1, PASS_TICKET_TYPE, access_code="MEMBER")
+        await book_visit(platform, link, events[1])
         await set_codes()
-        await paid_order(platform, sale, "Cy", 1, PASS)
+        await paid_order(platform, sale, "Cy", 1, PASS_TICKET_TYPE)
 
 
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
 async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules):
     """An unknown time costs no visit."""
     async with running_platform(rules_version=rules) as platform:
-        _, sale, events = await create_pass_sale(platform, **TIMED)
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        _, sale, events = await create_pass_sale(platform, **TIMED_ENTRY)
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         assert (
             "slot_not_offered"
             in (await post_as_holder(platform, link, "visits", event=events[1], slot="entry/9")).text
         )
-        order = await visit(
+        order = await book_visit(
             platform, link, events[1], slot="entry/2", timed_addons=[{"category": "tour", "slot": "tour/3"}]
         )
         assert [seat["slot"] for seat in order["seats"]] == ["entry/2", "tour/3"]
@@ -145,22 +149,28 @@ async def test_a_visit_gets_the_chosen_seat_and_pays_for_its_extra():
         ]
         pools = [{"key": "main", "capacity": 24}, {"key": "bar", "capacity": 9}]
         _, sale, events = await create_pass_sale(platform, pools=pools, categories=categories, **THEATRE)
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         refused = await post_as_holder(platform, link, "visits", event=events[1], spot="Stalls/Z/1")
         assert [error["field"] for error in refused.json()["errors"]] == ["/spot"]
-        order = await visit(platform, link, events[1], spot="Stalls/C/1", addons=["wine"], payment="at_door")
+        order = await book_visit(
+            platform, link, events[1], spot="Stalls/C/1", addons=["wine"], payment="at_door"
+        )
         assert (order["seats"][0]["spot"], order["payment"]["total_minor"]) == ("Stalls/C/1", 500)
 
 
 @pytest.mark.parametrize(
     ("changes", "choices"),
-    [(TIMED, {"slot": "entry/2", "s0.t.roof": "roof/3"}), (THEATRE, {"s0.spot": "Stalls/C/1"}), ({}, {})],
+    [
+        (TIMED_ENTRY, {"slot": "entry/2", "s0.t.roof": "roof/3"}),
+        (THEATRE, {"s0.spot": "Stalls/C/1"}),
+        ({}, {}),
+    ],
 )
 async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(changes, choices):
     """One visit is booked, with those choices."""
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **changes)
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         path, form = f"/r/{link}/visits", {"key": new_idempotency_key(), "event": events[1]}
         assert 'name="redraw"' in (await platform.public.get(f"/r/{link}")).text
         response = await platform.public.post(path, data=form | {"redraw": "1"})
@@ -183,7 +193,7 @@ async def test_visit_copies_only_the_answers_that_are_valid_for_its_date():
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, form={"questions": [diet, size]})
         link = await paid_order(
-            platform, sale, "Ada", 1, PASS, answers={"diet": "vegan", "size": "s", "begin": True}
+            platform, sale, "Ada", 1, PASS_TICKET_TYPE, answers={"diet": "vegan", "size": "s", "begin": True}
         )
         await change_event(
             platform,
@@ -201,7 +211,7 @@ async def test_a_visit_asks_the_questions_of_its_ticket_type():
     level = {"key": "level", "label": "Level", "required": True, "scope": "seat", "categories": ["std"]}
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, form={"questions": [level]})
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         ticket = accepted(await book(platform, link, events[1]))["link"]
         view = accepted(await platform.public.get(f"/v1/registrations/{ticket}"))
         assert view["missing_answers"] == [{"question": "level", "seat": 1}]
@@ -211,14 +221,14 @@ async def test_a_pass_books_a_price_step_that_was_taken_off_sale():
     """Ordinary buyers can no longer choose that price step."""
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **EARLY_BIRD)
-        link = await paid_order(platform, sale, "Ada", 1, PASS)
+        link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         early, regular = EARLY_BIRD["categories"]
         await change_event(
             platform, events[1], categories=[early | {"closes_at": "2020-01-01T00:00:00Z"}, regular]
         )
-        assert (await platform.ledger.event(events[1])).event.spec.category("early").withdrawn
+        assert (await platform.ledger.event(events[1])).event.spec.ticket_type("early").withdrawn
         assert "category_not_on_sale" in (await platform.register(events[1], person("Bo", 1, "early"))).text
-        order = await visit(platform, link, events[1])
+        order = await book_visit(platform, link, events[1])
         assert (order["status"], order["seats"][0]["category"]) == ("confirmed", "early")
 
 
@@ -230,9 +240,9 @@ async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
         series, sale, events = await create_pass_sale(
             platform, categories=categories, programme=[item("entry", "19:00", "std")]
         )
-        link, other = [await paid_order(platform, sale, name, 1, PASS) for name in ("Ada", "Bo")]
+        link, other = [await paid_order(platform, sale, name, 1, PASS_TICKET_TYPE) for name in ("Ada", "Bo")]
         for number in 1, 2, 3:
-            await visit(platform, other, events[1], slot=f"entry/{number}")
+            await book_visit(platform, other, events[1], slot=f"entry/{number}")
         page = (await platform.public.get(f"/r/{link}")).text
         assert (words_on(page).count("19:00 3 left"), events[1] in page) == (5, False)
         dates = accepted(await platform.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]

@@ -22,7 +22,7 @@ from veltrix.jobs.system_commands import SystemCommands
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
-async def used_pass(platform):
+async def buy_pass_and_book_visit(platform):
     """Buy a pass and book one visit. Return the pass link, the visit link and the series' events."""
     series, sale = await create_pass_sale(platform, changeable_until=2, passing_on=True)
     events = [occurrence["event"] for occurrence in await dates(platform, series)]
@@ -52,7 +52,7 @@ async def rebook(platform, link, event):
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
     async with running_platform(rules_version=rules) as platform:
-        link, visit_link, _ = await used_pass(platform)
+        link, visit_link, _ = await buy_pass_and_book_visit(platform)
         ticket = await transfer(platform, await transfer(platform, visit_link), "Cy")
         assert (await post_as_holder(platform, link, "withdraw")).is_success
         await wait_for_status(platform, ticket, "cancelled")
@@ -62,7 +62,7 @@ async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
 @pytest.mark.parametrize("rules", [11, NEWEST_RULES])
 async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules, whole):
     async with running_platform(rules_version=rules) as platform:
-        link, visit_link, _ = await used_pass(platform)
+        link, visit_link, _ = await buy_pass_and_book_visit(platform)
         left = (await registration(platform, link))["card"]["left"]
         ticket = await transfer(platform, visit_link, whole=whole)
         assert (await platform.organizer.post(f"/v1/registrations/{ticket}/cancel", json={})).is_success
@@ -77,7 +77,7 @@ async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(
     """The transfer is decided just before the cancellation."""
     submit, received = SystemCommands.submit_named, []
     async with running_platform() as platform:
-        link, visit_link, _ = await used_pass(platform)
+        link, visit_link, _ = await buy_pass_and_book_visit(platform)
 
         async def transfer_first(self, entry, command, about, name):
             if isinstance(command, Cancel) and not received:
@@ -95,7 +95,7 @@ async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(
 async def test_a_withdrawal_charges_a_transferred_ticket_that_was_checked_in():
     """One of three visits costs 10 of 30 euros."""
     async with running_platform() as platform:
-        link, visit_link, events = await used_pass(platform)
+        link, visit_link, events = await buy_pass_and_book_visit(platform)
         ticket = await registration(platform, await link_of(platform, await transfer(platform, visit_link)))
         scan = {"ticket": ticket["seats"][0]["ticket"], "scan_id": "scan-0001"}
         checked_in = await platform.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
@@ -109,7 +109,7 @@ async def test_a_withdrawal_charges_a_transferred_ticket_that_was_checked_in():
 async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_others(whole):
     """The previous holder keeps her ticket. If she cancels it, the visit returns to the transferred pass."""
     async with running_platform() as platform:
-        link, visit_link, events = await used_pass(platform)
+        link, visit_link, events = await buy_pass_and_book_visit(platform)
         bob_link = await link_of(platform, await transfer(platform, link, whole=whole))
 
         async def balance():
@@ -129,7 +129,7 @@ async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_oth
 
 async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits():
     async with running_platform() as platform:
-        link, visit_link, _ = await used_pass(platform)
+        link, visit_link, _ = await buy_pass_and_book_visit(platform)
         ticket = (await registration(platform, visit_link))["id"]
         assert (
             await post_as_holder(
@@ -143,7 +143,7 @@ async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits(
 async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
     """A cancelled visit returns to the pass, which now belongs to the new holder."""
     async with running_platform() as platform:
-        link, visit_link, events = await used_pass(platform)
+        link, visit_link, events = await buy_pass_and_book_visit(platform)
         promises = ("To keep the visit", "returns to your pass", "on your pass.")
 
         async def promised(ticket):
@@ -168,7 +168,7 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
 async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
     """The ticket's new holder gets no access to the pass."""
     async with running_platform() as platform:
-        link, visit_link, events = await used_pass(platform)
+        link, visit_link, events = await buy_pass_and_book_visit(platform)
         cy_link = await link_of(
             platform, await transfer(platform, await transfer(platform, visit_link), "Cy")
         )
@@ -185,7 +185,7 @@ async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
 async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_rebooked():
     """Such a ticket has no reference to its visit. A withdrawal must still cancel its replacement."""
     async with running_platform(rules_version=11) as platform:
-        link, visit_link, events = await used_pass(platform)
+        link, visit_link, events = await buy_pass_and_book_visit(platform)
         bob_link = await link_of(platform, await transfer(platform, visit_link))
         await platform.adopt_newest_rules()
         replacement = await registration(
@@ -203,7 +203,7 @@ async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_reb
 async def test_a_ticket_that_rules_11_transferred_is_not_rebooked_from_a_cancelled_date(rebookings):
     """The visit is restored to the pass, so a rebooking would give a free ticket."""
     async with running_platform(rules_version=11) as platform:
-        _, visit_link, events = await used_pass(platform)
+        _, visit_link, events = await buy_pass_and_book_visit(platform)
         link = await link_of(platform, await transfer(platform, visit_link))
         await platform.adopt_newest_rules()
         if rebookings:

@@ -13,10 +13,15 @@ import pytest
 from tests.support.platform import EVENT, person, running_platform
 from tests.support.site.ticket_form import details, fetch_html, registrations, submit_order_form, total
 
-CHOSEN = {"key": "conf", "title": "Evening", "price": {"amount_minor": 2500}, "minimum_minor": 1000}
-FIXED = {"key": "fix", "title": "Gala", "price": {"amount_minor": 9000}}
+PAY_WHAT_YOU_LIKE = {
+    "key": "conf",
+    "title": "Evening",
+    "price": {"amount_minor": 2500},
+    "minimum_minor": 1000,
+}
+FIXED_PRICE = {"key": "fix", "title": "Gala", "price": {"amount_minor": 9000}}
 EVENING = {
-    "categories": [CHOSEN, FIXED],
+    "categories": [PAY_WHAT_YOU_LIKE, FIXED_PRICE],
     "payment": {"at_door": True},
     "access_codes": [{"code": "half", "discount": {"percent": 50}}],
 }
@@ -33,7 +38,7 @@ async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
             r'name="s0.price.conf"[^>]* type="text" value="25.00"[^>]* inputmode="decimal"', form
         )
         assert "<s>" not in (await fetch_html(platform, f"/e/{event}?code=half")).partition("Gala</b>")[0]
-        free = await platform.open_event(categories=[CHOSEN | {"minimum_minor": 0}])
+        free = await platform.open_event(categories=[PAY_WHAT_YOU_LIKE | {"minimum_minor": 0}])
         assert "Pay what you like" in await fetch_html(platform, f"/e/{free}")
         assert ">Suggested: €25." in await details(platform, free)
 
@@ -90,7 +95,8 @@ async def test_api_charges_the_suggested_price_unless_one_is_given():
         custom = (await platform.register(event, person("Eve") | {"seats": seats})).json()["registration"]
         assert [seat["price"]["amount_minor"] for seat in custom["seats"]] == [7000, 9000]
         await platform.organizer.patch(
-            f"/v1/events/{event}", json={"categories": [CHOSEN | {"minimum_minor": 2000}, FIXED]}
+            f"/v1/events/{event}",
+            json={"categories": [PAY_WHAT_YOU_LIKE | {"minimum_minor": 2000}, FIXED_PRICE]},
         )
         read = (await platform.organizer.get(f"/v1/registrations/{custom['id']}")).json()["registration"]
         assert read["payment"]["total_minor"] == 16000

@@ -21,7 +21,7 @@ from veltrix.domain import limits
 
 ADA = {"name": "Ada", "email": "ada@example.org"}
 GUS = {"name": "Gus", "email": "gus@example.org"}
-HALF = {"code": "HALF", "uses": 2, "discount": {"percent": 50}}
+HALF_PRICE_CODE = {"code": "HALF", "uses": 2, "discount": {"percent": 50}}
 PAYMENT = {"online": {}, "transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 10}}
 TWO_SEATS = {
     "pools": [{"key": "hall", "capacity": 2}],
@@ -29,7 +29,7 @@ TWO_SEATS = {
     "payment": PAYMENT,
 }
 FOUR_SEATS = [{"key": "hall", "capacity": 4}]
-RESERVED = "You have reserved 2 tickets"
+RESERVATION_NOTICE = "You have reserved 2 tickets"
 
 
 @asynccontextmanager
@@ -96,16 +96,16 @@ async def test_resubmitting_the_original_form_creates_a_new_order():
 
 async def test_change_order_link_reuses_the_reserved_tickets_and_discount_code():
     """The event's page stays the same for everybody; its script asks for the notice."""
-    async with unpaid_order("code=half", access_codes=[HALF]) as (platform, event, form, _):
-        assert RESERVED not in await fetch_html(platform, f"/e/{event}")
+    async with unpaid_order("code=half", access_codes=[HALF_PRICE_CODE]) as (platform, event, form, _):
+        assert RESERVATION_NOTICE not in await fetch_html(platform, f"/e/{event}")
         notice = await notice_for(platform, event, form, "code=half")
-        assert RESERVED in notice and "Continue to payment" in notice
+        assert RESERVATION_NOTICE in notice and "Continue to payment" in notice
         tickets = Outline(await fetch_html(platform, link_to(notice, "Change order"))).values
         assert tickets["n.std"] == "2"
         page = await fetch_html(
             platform, f"/e/{event}?" + urlencode(tickets | {"step": "details", "n.std": "1"})
         )
-        assert RESERVED in page and (order_button(page), total(page)) == ("Buy now", "€12.50")
+        assert RESERVATION_NOTICE in page and (order_button(page), total(page)) == ("Buy now", "€12.50")
         await submit_order(platform, event, Outline(page).values | ADA)
         assert await statuses(platform, event) == ["cancelled", "held"]
 
@@ -136,7 +136,7 @@ async def test_a_change_that_would_fail_keeps_the_reservation():
     """The cases are an invalid field, too many tickets, and a waitlist that would get the tickets."""
     async with unpaid_order(waitlist={"size": 5}) as (platform, event, form, _):
         for change in ({"email": "ada"}, {"seats": "3", "s2.category": "std", "total": "7500"}):
-            assert RESERVED in (await platform.public.post(f"/e/{event}", data=form | change)).text
+            assert RESERVATION_NOTICE in (await platform.public.post(f"/e/{event}", data=form | change)).text
         await platform.register(event, person("Eve"))
         response = await platform.public.post(
             f"/e/{event}", data=form | {"name": "Ada King", "gets": "waitlist"}
@@ -152,7 +152,7 @@ async def test_new_form_in_the_same_browser_cannot_see_or_replace_the_order(is_p
         if is_paid:
             await platform.public.post(payment_path, data={"do": "pay"})
         page = await details(platform, event, f"n.std=2&replaces={order['id']}")
-        assert RESERVED not in page and path not in page
+        assert RESERVATION_NOTICE not in page and path not in page
         other = Outline(page).values | GUS | {"name": "Ada", "replaces": order["id"]}
         assert await notice_for(platform, event, other) == ""
         assert await order_path(platform, event, other) != path
@@ -163,7 +163,7 @@ async def test_another_person_in_the_same_tab_makes_an_order_of_their_own():
     async with unpaid_order(pools=FOUR_SEATS) as (platform, event, form, payment_path):
         path = await order_path(platform, event, form)
         refused = await platform.public.post(f"/e/{event}", data=form | GUS | {"email": "gus"})
-        assert RESERVED not in refused.text and path not in refused.text
+        assert RESERVATION_NOTICE not in refused.text and path not in refused.text
         assert (
             await submit_order(platform, event, form | GUS)
             == await submit_order(platform, event, form | GUS)
@@ -178,17 +178,20 @@ async def test_another_person_in_the_same_tab_makes_an_order_of_their_own():
 async def test_form_with_another_key_warns_of_a_duplicate_instead_of_replacing():
     async with unpaid_order(pools=FOUR_SEATS) as (platform, event, form, _):
         response = await platform.public.post(f"/e/{event}", data=form | {"key": form["key"][::-1]})
-        assert "You already ordered with this address" in response.text and RESERVED not in response.text
+        assert (
+            "You already ordered with this address" in response.text
+            and RESERVATION_NOTICE not in response.text
+        )
         assert await statuses(platform, event) == ["held"]
 
 
 async def test_replacing_an_order_requires_its_access_code():
-    async with unpaid_order("code=half", access_codes=[HALF]) as (platform, event, form, _):
+    async with unpaid_order("code=half", access_codes=[HALF_PRICE_CODE]) as (platform, event, form, _):
         assert "bank transfer instead" not in await fetch_html(
             platform, await order_path(platform, event, form)
         )
         notice = await notice_for(platform, event, form)
-        assert RESERVED in notice and "Change order" not in notice
+        assert RESERVATION_NOTICE in notice and "Change order" not in notice
         response = await platform.public.post(f"/e/{event}", data=form | {"code": "", "total": "5000"})
         assert "enter the code again" in response.text and 'name="new_code"' in response.text
         assert await statuses(platform, event) == ["held"]
@@ -203,7 +206,7 @@ async def test_switch_to_bank_transfer_is_offered_only_in_the_ordering_browser()
         cookies = dict(platform.public.cookies)
         platform.public.cookies.clear()
         assert "bank transfer instead" not in await fetch_html(platform, path)
-        assert RESERVED not in await fetch_html(platform, link)
+        assert RESERVATION_NOTICE not in await fetch_html(platform, link)
         platform.public.cookies.update(cookies)
         await submit_order(platform, event, new_form | ADA)
         assert await statuses(platform, event) == ["cancelled", "held"]

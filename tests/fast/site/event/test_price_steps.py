@@ -21,15 +21,18 @@ both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 ADA = {"name": "Ada", "email": "ada@example.org"}
 EARLY = {"key": "early", "title": "Early", "pools": ["room", "early"], "price": {"amount_minor": 1500}}
 REGULAR = {"key": "std", "title": "Regular", "pools": ["room"], "price": {"amount_minor": 2000}}
-STEPS = {
+STEPPED_PRICES = {
     "pools": [{"key": "room", "capacity": 50}, {"key": "early", "capacity": 1}],
     "categories": [EARLY, REGULAR | {"after": "early"}],
     "payment": {"at_door": True},
 }
-CHOSEN = STEPS | {"pools": STEPS["pools"][:1], "categories": [REGULAR | {"minimum_minor": 500}]}
+BUYER_CHOSEN_PRICE = STEPPED_PRICES | {
+    "pools": STEPPED_PRICES["pools"][:1],
+    "categories": [REGULAR | {"minimum_minor": 500}],
+}
 
 
-async def send(platform, path, page, **fields):
+async def submit_form(platform, path, page, **fields):
     """Submit the page's form as Ada, and return the response."""
     return await platform.public.post(path, data=Outline(page).hidden | ADA | fields)
 
@@ -51,7 +54,7 @@ async def order_form(platform, series, events, **tickets):
 async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, waitlist):
     """The total is shown first, and submitting the form twice registers once."""
     async with running_platform(rules_version=rules) as platform:
-        event = await platform.open_event(**STEPS | waitlist)
+        event = await platform.open_event(**STEPPED_PRICES | waitlist)
         path = f"/e/{event}"
         assert "€55.00" in await fetch_html(platform, f"{path}?seats=3")
         review = await platform.public.post(
@@ -60,7 +63,7 @@ async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, w
         assert (review.status_code, await registrations(platform, event)) == (409, [])
         assert "€55.00" in review.text
         for _ in range(2):
-            assert (await send(platform, path, review.text, **{"n.early": "3"})).status_code == 303
+            assert (await submit_form(platform, path, review.text, **{"n.early": "3"})).status_code == 303
         assert len(await registrations(platform, event)) == 1
         assert await prices(platform, event) == [1500, 2000, 2000]
 
@@ -68,13 +71,13 @@ async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, w
 @both_rules
 async def test_buyer_reviews_the_new_total_if_the_early_price_sells_out(rules):
     async with running_platform(rules_version=rules) as platform:
-        event = await platform.open_event(**STEPS, waitlist={"size": 5})
+        event = await platform.open_event(**STEPPED_PRICES, waitlist={"size": 5})
         page = await details(platform, event, "n.early=2")
         await platform.register(event, person("Eve", category="early"))
-        review = await send(platform, f"/e/{event}", page, **{"n.early": "2"})
+        review = await submit_form(platform, f"/e/{event}", page, **{"n.early": "2"})
         assert review.status_code == 409
         assert all(text in review.text for text in ("€40.00", "The total has changed", ADA["email"]))
-        assert (await send(platform, f"/e/{event}", review.text, **{"n.std": "2"})).status_code == 303
+        assert (await submit_form(platform, f"/e/{event}", review.text, **{"n.std": "2"})).status_code == 303
         assert await prices(platform, event) == [2000, 2000]
 
 
@@ -82,7 +85,9 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
     """The page's script posts to `/line/…` with the total that it showed, and is refused too."""
     async with running_platform() as platform:
         code = {"code": "half", "uses": 2, "discount": {"percent": 50}}
-        event = await platform.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])
+        event = await platform.open_event(
+            **BUYER_CHOSEN_PRICE | {"categories": [REGULAR]}, access_codes=[code]
+        )
         page = await details(platform, event, "n.std=2&code=half")
         await platform.register(event, person("Eve") | {"access_code": "half"})
         by_script = await platform.public.post(
@@ -92,22 +97,22 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
         )
         assert by_script.json()["refusal"] == "price_refused"
         fields = {"n.std": "2", "code": "half"}
-        review = await send(platform, f"/e/{event}", page, **fields)
+        review = await submit_form(platform, f"/e/{event}", page, **fields)
         assert (review.status_code, "€30.00" in review.text) == (409, True)
-        assert (await send(platform, f"/e/{event}", review.text, **fields)).status_code == 303
+        assert (await submit_form(platform, f"/e/{event}", review.text, **fields)).status_code == 303
         assert await prices(platform, event) == [1000, 2000]
 
 
 async def test_price_steps_are_applied_per_date_in_a_booking():
     async with running_platform() as platform:
-        series, events = await create_rebookable_series(platform, **STEPS)
+        series, events = await create_rebookable_series(platform, **STEPPED_PRICES)
         await platform.register(events[0], person("Eve", category="early"))
         path, page = await order_form(platform, series, events[:3], std=2)
         assert "€110.00<" in page
         await platform.register(events[1], person("Eve", category="early"))
-        review = await send(platform, path, page)
+        review = await submit_form(platform, path, page)
         assert (review.status_code, "€115.00<" in review.text) == (409, True)
-        assert (await send(platform, path, review.text)).status_code == 303
+        assert (await submit_form(platform, path, review.text)).status_code == 303
         assert [await prices(platform, event) for event in events[:3]] == [
             [2000] * 2,
             [2000] * 2,
@@ -117,19 +122,19 @@ async def test_price_steps_are_applied_per_date_in_a_booking():
 
 async def test_chosen_price_applies_to_all_dates_and_a_higher_total_is_reviewed():
     async with running_platform() as platform:
-        series, events = await create_rebookable_series(platform, **CHOSEN)
+        series, events = await create_rebookable_series(platform, **BUYER_CHOSEN_PRICE)
         path, page = await order_form(platform, series, events[:3], std=1)
         assert 'name="s0.price.std"' in page
-        review = await send(platform, path, page, **{"s0.price.std": "30"})
+        review = await submit_form(platform, path, page, **{"s0.price.std": "30"})
         assert (review.status_code, "€90.00<" in review.text) == (409, True)
-        assert (await send(platform, path, page, **{"s0.price.std": "7"})).status_code == 303
+        assert (await submit_form(platform, path, page, **{"s0.price.std": "7"})).status_code == 303
         assert [await prices(platform, event) for event in events[:3]] == [[700]] * 3
 
 
 @both_rules
 async def test_rebooking_keeps_the_chosen_price(rules):
     async with running_platform(rules_version=rules) as platform:
-        _, events = await create_rebookable_series(platform, **CHOSEN)
+        _, events = await create_rebookable_series(platform, **BUYER_CHOSEN_PRICE)
         body = person() | {"seats": [{"category": "std", "price_minor": 700}]}
         link = (await platform.register(events[0], body)).json()["link"]
         moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": events[1]})
@@ -139,7 +144,7 @@ async def test_rebooking_keeps_the_chosen_price(rules):
 async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
     """Rebooking never changes the price, so dates without an early ticket are refused."""
     async with running_platform(rules_version=12) as platform:
-        _, events = await create_rebookable_series(platform, **STEPS)
+        _, events = await create_rebookable_series(platform, **STEPPED_PRICES)
         link = (await platform.register(events[0], person(category="early"))).json()["link"]
         await platform.register(events[1], person("Eve", category="early"))
         path = f"/v1/registrations/{link}/other-dates"
@@ -156,7 +161,7 @@ async def test_repeated_rebooking_keeps_the_discount(seat, percent, price_minor)
         await platform.wait_for_rules_adoption()
         codes = {"access_codes": [{"code": "FRIENDS", "discount": {"percent": percent}}]}
         _, events = await create_rebookable_series(
-            platform, **CHOSEN | codes | ({"categories": [REGULAR]} if seat is None else {})
+            platform, **BUYER_CHOSEN_PRICE | codes | ({"categories": [REGULAR]} if seat is None else {})
         )
         body = person(access_code="FRIENDS") | {"seats": [{"category": "std"} | (seat or {})]}
         link = (await platform.register(events[0], body)).json()["link"]
@@ -169,7 +174,7 @@ async def test_repeated_rebooking_keeps_the_discount(seat, percent, price_minor)
 
 async def test_walk_in_group_is_charged_across_price_steps():
     async with running_platform() as platform:
-        event = await platform.open_event(**STEPS)
+        event = await platform.open_event(**STEPPED_PRICES)
         path = f"/v1/events/{event}/walk-ins"
         sale = {"category": "early", "count": 3, "scan_id": "1", "paid": True}
         door = platform.client(await platform.new_key("door"))

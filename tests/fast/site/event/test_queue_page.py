@@ -66,7 +66,7 @@ def test_demand_is_estimated_per_event_and_ticket_type():
     assert demand.estimate("evt_c", 100) == {}
 
 
-def events_in(text):
+def parse_server_sent_events(text):
     """Return the names and data of a stream's events."""
     matches = re.findall(r"^event: (\w+)\n(?:id: .*\n)?data: (.*)$", text, re.MULTILINE)
     return [(name, json.loads(data)) for name, data in matches]
@@ -93,7 +93,7 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
         ]
         await until(lambda: all(any(name in item for item in streamed) for name in (b"ada@", b"bob@")))
         await platform.start_processing()
-        ada, bob = [events_in((await item).text) for item in requests]
+        ada, bob = [parse_server_sent_events((await item).text) for item in requests]
         assert ada[0][0] == bob[0][0] == "place"
         stored_updates = [data for name, data in bob if name == "place" and "location" in data]
         assert stored_updates[0]["place_in_line"] == 1
@@ -119,7 +119,7 @@ async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypa
         )
         await until(lambda: len(beats) >= 5)
         turn.set()
-        assert events_in((await sent).text)[-1][1]["registration"]["status"] == "confirmed"
+        assert parse_server_sent_events((await sent).text)[-1][1]["registration"]["status"] == "confirmed"
 
 
 async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlist():

@@ -18,7 +18,7 @@ from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.problems import Problem
 
 
-def order(platform, event, name):
+def post_order(platform, event, name):
     return platform.public.post(
         f"/line/{event}", json=person(name), headers={"idempotency-key": new_idempotency_key()}
     )
@@ -49,7 +49,7 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
         monkeypatch.setattr(queries, "event", slow_query)
         page, *responses = await asyncio.gather(
             platform.organizer.get(f"/v1/events/{other}"),
-            *(order(platform, event, f"Fan{number}") for number in range(400)),
+            *(post_order(platform, event, f"Fan{number}") for number in range(400)),
         )
         assert page.status_code == 200
         assert 0 < parsed_counts[0] <= 200
@@ -89,12 +89,12 @@ async def test_a_refused_order_is_freed_without_the_garbage_collector():
     """Thousands of reference cycles would cause long collection pauses."""
     async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
-        await order(platform, event, "Ada")
+        await post_order(platform, event, "Ada")
         gc.collect()
         gc.disable()
         try:
             before = Counter(map(type, gc.get_objects()))[Problem]
-            assert (await order(platform, event, "Bob")).json()["refusal"] == "full"
+            assert (await post_order(platform, event, "Bob")).json()["refusal"] == "full"
             await asyncio.sleep(0)
             assert Counter(map(type, gc.get_objects()))[Problem] == before
         finally:

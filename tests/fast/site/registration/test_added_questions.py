@@ -38,7 +38,7 @@ async def fetch_order(platform, order):
     return (await platform.organizer.get(f"/v1/registrations/{order}")).json()
 
 
-async def seats_of(platform, order):
+async def ticket_types_and_answers(platform, order):
     seats = (await fetch_order(platform, order))["registration"]["seats"]
     return [(seat["category"], seat["answers"]) for seat in seats]
 
@@ -50,16 +50,19 @@ async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
         _, order, page = await create_order(
             platform, {"category": "std", "addons": ["juice"] * (dialog != "addons")}
         )
-        buyer, before = Browser(platform.client()), await seats_of(platform, order)
+        buyer, before = Browser(platform.client()), await ticket_types_and_answers(platform, order)
         await buyer.open(f"{page}/{dialog}")
         assert 'name="s0.q.born"' in await buyer.send({"category": "wine"})
         for born in "", "soon", "2025-01-01":
             assert 'aria-invalid="true"' in await buyer.send({"s0.q.born": born})
-            assert await seats_of(platform, order) == before
+            assert await ticket_types_and_answers(platform, order) == before
         form, path = buyer.hidden_fields() | ADULT, buyer.page.url.path
         for _ in range(2):
             assert (await buyer.client.post(path, data=form)).status_code == 303
-        assert await seats_of(platform, order) == [("std", {"born": "1990-01-01"}), ("wine", {})]
+        assert await ticket_types_and_answers(platform, order) == [
+            ("std", {"born": "1990-01-01"}),
+            ("wine", {}),
+        ]
 
 
 async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
@@ -71,7 +74,11 @@ async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
         await buyer.open(f"{page}/addons")
         await buyer.send({"category": "wine", "seat": "2"})
         await buyer.send(ADULT)
-        assert await seats_of(platform, order) == [("std", {}), ("std", {"born": "1990-01-01"}), ("wine", {})]
+        assert await ticket_types_and_answers(platform, order) == [
+            ("std", {}),
+            ("std", {"born": "1990-01-01"}),
+            ("wine", {}),
+        ]
 
 
 @pytest.mark.parametrize(
@@ -124,4 +131,4 @@ async def test_the_answer_for_a_former_extra_blocks_no_other_answer():
         await buyer.open(f"{page}/slots?seat=2")
         await buyer.send({"category": "juice"})
         await buyer.send({"s0.q.fruit": "Pear"})
-        assert (await seats_of(platform, order))[0][1]["fruit"] == "Pear"
+        assert (await ticket_types_and_answers(platform, order))[0][1]["fruit"] == "Pear"

@@ -21,8 +21,8 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.draw_view import entry_view
 from veltrix.texts import STANDARD_LANGUAGES, texts
 
-WORDS = texts("en", "pages")["entry"]
-PAID = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}, "at_door": True}
+ENTRY_TEXTS = texts("en", "pages")["entry"]
+PAYMENT_METHODS = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}, "at_door": True}
 
 
 async def fetch_html(platform, path):
@@ -50,7 +50,7 @@ async def test_the_event_explains_its_draw_in_five_sentences(beacon):
 @pytest.mark.parametrize("guests", [0, 2])
 async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
     async with running_platform() as platform:
-        event = await open_draw(platform, 2, payment=PAID)
+        event = await open_draw(platform, 2, payment=PAYMENT_METHODS)
         for number in range(guests):
             added = await platform.organizer.post(
                 f"/v1/events/{event}/registrations",
@@ -64,7 +64,7 @@ async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
             assert not re.search(r"Sold out|\d left|Waitlist|Join the waitlist", text), path
         details = await fetch_html(platform, f"/e/{event}?step=details")
         form = Outline(details)
-        assert WORDS["enter"] in visible_text(details) and "payment" not in form.values
+        assert ENTRY_TEXTS["enter"] in visible_text(details) and "payment" not in form.values
         submitted = await platform.public.post(
             f"/e/{event}", data=form.values | {"name": "Ada", "email": "ada@example.org"}
         )
@@ -86,7 +86,7 @@ async def test_entry_is_confirmed_only_by_posting_the_mailed_code():
         assert (await platform.public.post(f"{path}/confirm", data=form)).status_code == 303
         order_page = await fetch_html(platform, f"{path}?code={code}")
         [row] = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert WORDS["entered"] in order_page and short_entry(entry_id(row["id"])) in order_page
+        assert ENTRY_TEXTS["entered"] in order_page and short_entry(entry_id(row["id"])) in order_page
         assert "close this page" in order_page and "data-stream" not in order_page
 
 
@@ -105,11 +105,11 @@ async def test_same_email_address_can_enter_again_only_after_withdrawing():
             await fetch_html(platform, f"{second}?code={code}"),
         ):
             assert visible_text(html).count("already an entry for this mailbox") == 1
-            assert "not in the draw" not in html and WORDS["confirm"] not in html
+            assert "not in the draw" not in html and ENTRY_TEXTS["confirm"] not in html
         assert "Withdraw entry" in await fetch_html(platform, f"{first}/cancel")
         await platform.public.post(f"{first}/cancel", data={"key": new_idempotency_key()})
-        assert WORDS["withdrawn"] in await fetch_html(platform, first)
-        assert WORDS["entered"] in await fetch_html(
+        assert ENTRY_TEXTS["withdrawn"] in await fetch_html(platform, first)
+        assert ENTRY_TEXTS["entered"] in await fetch_html(
             platform, await create_confirmed_entry(platform, event, "Ada")
         )
 
@@ -125,15 +125,15 @@ async def test_pages_say_that_entries_are_late_while_waiting_for_the_beacon():
         await fetch_html(platform, f"/e/{event}")
         await pass_time(platform, event, "closed_ms")
         public = await fetch_html(platform, f"/e/{event}")
-        assert WORDS["running"] in public and WORDS["no_advantage"] not in public
-        assert WORDS["confirm_late"] in await fetch_html(platform, f"{slow}?code={code}")
+        assert ENTRY_TEXTS["running"] in public and ENTRY_TEXTS["no_advantage"] not in public
+        assert ENTRY_TEXTS["confirm_late"] in await fetch_html(platform, f"{slow}?code={code}")
         late = f"/r/{(await platform.register(event, person('Cy'))).json()['link']}"
         for path, text_key in ((early, "beacon_lead"), (late, "late_lead")):
             text = await fetch_html(platform, path)
-            assert WORDS[text_key] in text and "data-stream" not in text
+            assert ENTRY_TEXTS[text_key] in text and "data-stream" not in text
 
 
-@pytest.mark.parametrize("payment", [None, PAID], ids=["no payment", "transfer"])
+@pytest.mark.parametrize("payment", [None, PAYMENT_METHODS], ids=["no payment", "transfer"])
 async def test_each_entrant_sees_their_own_draw_position(payment):
     async with running_platform() as platform:
         terms = payment and {"transfer": payment["transfer"]}
@@ -144,7 +144,7 @@ async def test_each_entrant_sees_their_own_draw_position(payment):
         for path in paths:
             html = await fetch_html(platform, path)
             pages[int(re.search(r"Your place in the draw (\d) of 4", visible_text(html))[1])] = html
-            assert WORDS["check"] in html
+            assert ENTRY_TEXTS["check"] in html
             for language in STANDARD_LANGUAGES:
                 await fetch_html(platform, f"{path}?lang={language}")
         assert ("Please transfer" if payment else "<h1>You won the draw</h1>") in pages[1]
@@ -152,7 +152,7 @@ async def test_each_entrant_sees_their_own_draw_position(payment):
         assert "next in line" in pages[2] and "number 3 in line" in pages[4]
         assert not any("data-stream" in pages[place] for place in (2, 3, 4))
         public = await fetch_html(platform, f"/e/{event}")
-        assert WORDS["check"] in public and "Join the waitlist" in public
+        assert ENTRY_TEXTS["check"] in public and "Join the waitlist" in public
 
 
 async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
@@ -187,18 +187,22 @@ async def test_waitlisted_group_is_told_that_too_few_tickets_were_left():
         assert "next in line" not in text and "number 1 in line. Smaller orders may" in text
         overtaken = replace(event, draw=replace(event.draw, last_seated_place=3))
         view = entry_view(await draw.stored(waiting), overtaken, Formatter("en", platform.clock.now_ms()))
-        assert view.why_waiting == WORDS["too_few"]
+        assert view.why_waiting == ENTRY_TEXTS["too_few"]
 
 
 async def test_promoted_entrant_is_told_that_they_moved_up():
     async with running_platform() as platform:
-        event = await open_draw(platform, payment={"transfer": PAID["transfer"]})
+        event = await open_draw(platform, payment={"transfer": PAYMENT_METHODS["transfer"]})
         paths = [await create_confirmed_entry(platform, event, name) for name in ("Ada", "Bob")]
         await pass_time(platform, event, "finished_ms")
-        winner, other = paths if WORDS["won"] in await fetch_html(platform, paths[0]) else reversed(paths)
+        winner, other = (
+            paths if ENTRY_TEXTS["won"] in await fetch_html(platform, paths[0]) else reversed(paths)
+        )
         await platform.public.post(f"{winner}/cancel", data={"key": new_idempotency_key()})
         text = await fetch_html(platform, other)
-        assert WORDS["moved_up"] in text and WORDS["won"] not in text and "went to place" not in text
+        assert (
+            ENTRY_TEXTS["moved_up"] in text and ENTRY_TEXTS["won"] not in text and "went to place" not in text
+        )
 
 
 async def test_entry_page_says_when_the_beacon_is_overdue():
@@ -206,7 +210,7 @@ async def test_entry_page_says_when_the_beacon_is_overdue():
         draw = await draws.open_draw(platform)
         path = f"/r/{(await draw.enter())['link']}"
         await draw.make_beacon_overdue()
-        assert WORDS["overdue_lead"] in await fetch_html(platform, path)
+        assert ENTRY_TEXTS["overdue_lead"] in await fetch_html(platform, path)
 
 
 async def test_oversized_entry_and_email_change_are_refused_immediately():

@@ -40,7 +40,7 @@ async def submit_form(platform: Platform, path: str, **fields: Any) -> str:
     )
 
 
-def number_of(created: dict[str, Any], category: str) -> int:
+def ticket_number(created: dict[str, Any], category: str) -> int:
     """Return the number of the ticket of this type."""
     seats = created["registration"]["seats"]
     return next(int(seat["number"]) for seat in seats if seat["category"] == category)
@@ -53,10 +53,12 @@ async def test_waitlisted_addon_is_shown_not_charged_and_can_be_cancelled():
         assert "You’re going" in text
         assert "Rust Waitlist, number 1" in words_on(text)
         assert "€125 to pay at the door" in text
-        text = await submit_form(platform, f"{path}/cancel", seat=number_of(created, "rust"))
+        text = await submit_form(platform, f"{path}/cancel", seat=ticket_number(created, "rust"))
         assert "“Rust” was cancelled." in text
         assert text.count("cancelled") == 1, "the extra is no longer listed"
-        text = await submit_form(platform, f"{path}/addons", seat=number_of(created, "conf"), category="go")
+        text = await submit_form(
+            platform, f"{path}/addons", seat=ticket_number(created, "conf"), category="go"
+        )
         assert "Extra added." in text
         assert "Conference · Go · Dinner" in text
 
@@ -162,7 +164,7 @@ async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
 async def test_offer_for_a_cancelled_event_shows_the_cancellation_instead_of_a_ticket():
     async with running_platform() as platform:
         created, path = await conference(platform)
-        offered = await submit_form(platform, f"{path}/offer", seat=number_of(created, "conf"))
+        offered = await submit_form(platform, f"{path}/offer", seat=ticket_number(created, "conf"))
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         form_data = Outline(await read(platform, url[1])).hidden | {"name": "Fay", "email": "fay@example.org"}
@@ -178,7 +180,9 @@ async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
         event = await platform.open_event(**CONFERENCE, payment={"at_door": True})
         await platform.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
         created = (await platform.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
-        offered = await submit_form(platform, f"/r/{created['link']}/offer", seat=number_of(created, "conf"))
+        offered = await submit_form(
+            platform, f"/r/{created['link']}/offer", seat=ticket_number(created, "conf")
+        )
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         offer = await read(platform, url[1])
@@ -203,7 +207,7 @@ async def test_an_offer_names_who_made_it():
 async def test_fully_transferred_order_shows_passed_on_instead_of_cancelled():
     async with running_platform() as platform:
         created, path = await conference(platform)
-        offered = await submit_form(platform, f"{path}/offer", seat=number_of(created, "conf"))
+        offered = await submit_form(platform, f"{path}/offer", seat=ticket_number(created, "conf"))
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         await submit_form(platform, url[1], name="Fay", email="fay@example.org")

@@ -27,23 +27,23 @@ from veltrix.site.registration import order_skeletons
 from veltrix.site.registration.order_skeletons import OrderSkeletons
 
 NAMES = ("Ada", 'Bob <b> & "Sons" {0} %s', "Zoë O'Neil")
-SEATS = [{"category": "conf", "addons": ["eat"]}, {"category": "conf"}]
-FULL = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 9}}
-ROOMY = CONFERENCE | {"pools": [pool | {"capacity": 99} for pool in CONFERENCE["pools"]]}
-PRICED = ROOMY | {"categories": [CONFERENCE["categories"][0] | {"key": "std"}]}
+TICKETS = [{"category": "conf", "addons": ["eat"]}, {"category": "conf"}]
+ONE_SEAT_EVENT = {"pools": [{"key": "main", "capacity": 1}], "waitlist": {"size": 9}}
+LARGE_CONFERENCE = CONFERENCE | {"pools": [pool | {"capacity": 99} for pool in CONFERENCE["pools"]]}
+PRICED = LARGE_CONFERENCE | {"categories": [CONFERENCE["categories"][0] | {"key": "std"}]}
 QUESTIONS = [
     {"key": "diet", "label": "Diet", "kind": "text"},
     {"key": "news", "label": "News", "kind": "permission"},
 ]
-SALES = {
-    "free": ROOMY | {"categories": [{"key": "std", "title": "Entry", "pools": ["hall"]}]},
+EVENTS_BY_SCENARIO = {
+    "free": LARGE_CONFERENCE | {"categories": [{"key": "std", "title": "Entry", "pools": ["hall"]}]},
     "waitlist": {"pools": [{"key": "main", "capacity": 12}], "waitlist": {"size": 99}},
     "questions": PRICED | {"form": {"questions": QUESTIONS}},
     "at the door": PRICED | {"payment": {"at_door": True}},
     "bank transfer": PRICED | {"payment": {"transfer": ACCOUNT}},
     "online": PRICED | {"payment": {"online": {}}},
     "paid online": PRICED | {"payment": {"online": {}}},
-    "add-ons": ROOMY | {"payment": {"at_door": True}},
+    "add-ons": LARGE_CONFERENCE | {"payment": {"at_door": True}},
     "seats": THEATRE | {"hall": "= Stalls\n[main]\nA-H: 1-5"},
 }
 
@@ -81,9 +81,9 @@ def unexpiring_caches():
     ("event_fields", "order_fields"),
     [
         ({"pools": [{"key": "main", "capacity": 9}]}, {}),
-        (FULL, {}),
-        (CONFERENCE | {"payment": {"at_door": True}}, {"seats": SEATS}),
-        (CONFERENCE | {"payment": {"transfer": ACCOUNT}}, {"seats": SEATS[1:]}),
+        (ONE_SEAT_EVENT, {}),
+        (CONFERENCE | {"payment": {"at_door": True}}, {"seats": TICKETS}),
+        (CONFERENCE | {"payment": {"transfer": ACCOUNT}}, {"seats": TICKETS[1:]}),
     ],
     ids=["free", "waitlist", "at the door", "bank transfer"],
 )
@@ -108,7 +108,7 @@ async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(
 
 def random_order(rng: random.Random, sale: str, number: int) -> dict:
     name = rng.choice([*NAMES, "All tickets", "1"])
-    first = SEATS[0] if sale == "add-ons" else {"category": "std"}
+    first = TICKETS[0] if sale == "add-ons" else {"category": "std"}
     guest = first | {"attendee": {"name": rng.choice([name, f"Guest {number}"])}}
     order = {
         "contact": {"name": name, "email": f"reader{number}@{rng.choice(['example.org', 'gmial.com'])}"},
@@ -132,13 +132,13 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
 
 
 @pytest.mark.usefixtures("unexpiring_caches")
-@pytest.mark.parametrize("sale", SALES)
+@pytest.mark.parametrize("sale", EVENTS_BY_SCENARIO)
 async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(sale):
     rng, view = random.Random(sale), RegistrationViewBuilder.view
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await platform.open_event(**SALES[sale])
+        event = await platform.open_event(**EVENTS_BY_SCENARIO[sale])
         orders = [(await platform.register(event, random_order(rng, sale, n))).json() for n in range(16)]
         for order in orders if sale == "paid online" else ():
             payment = await start_online_payment(platform, order["link"])
@@ -173,7 +173,7 @@ async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes
 async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
     with patch.object(RegistrationViewBuilder, "_title", lambda viewer, _: f"For {viewer.reader.name}"):
         async with running_platform() as platform:
-            event = await platform.open_event(**SALES["free"])
+            event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
             for name in ("Ada", "Bob", "Eve"):
                 link = (await platform.register(event, person(name))).json()["link"]
                 for _ in range(3):
@@ -198,7 +198,7 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
     """Browsers whose different preferences lead to one translation share the skeleton too."""
     view = RegistrationViewBuilder.view
     async with running_platform() as platform:
-        event = await platform.open_event(**FULL)
+        event = await platform.open_event(**ONE_SEAT_EVENT)
         _, *links = [(await platform.register(event, person(f"Guest{n}"))).json()["link"] for n in range(5)]
 
         async def read_pages() -> list[str]:
@@ -218,7 +218,7 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
 
 async def test_skeleton_is_refreshed_every_second():
     async with running_platform() as platform:
-        event = await platform.open_event(**SALES["free"])
+        event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
         links = [(await platform.register(event, person(f"Guest{n}"))).json()["link"] for n in range(3)]
         next_minute_ms = (platform.clock.now_ms() // 60_000 + 1) * 60_000
         for second in range(3):

@@ -68,7 +68,7 @@ def random_sale(random):
     return settings, selection, typed
 
 
-async def sell_some(platform, events, random):
+async def place_competing_orders(platform, events, random):
     """Use up a random share of the early tickets, mats and code uses on all dates but one."""
     for event in random.sample(events, len(events) - 1):
         for number in range(random.randint(0, 3)):
@@ -118,7 +118,7 @@ async def test_dates_have_the_same_fields_and_prices_together_as_one_by_one(seed
         path, together = await three_dates(platform, slug="together", **settings)
         _, alone = await three_dates(platform, slug="alone", **settings)
         for events in together, alone:
-            await sell_some(platform, events, Random(seed))
+            await place_competing_orders(platform, events, Random(seed))
         fields, total_minor = await buy(platform, path, selection, typed)
         singles = [await buy(platform, f"/e/{event}", selection, typed) for event in alone]
         assert fields == set().union(*(own_fields for own_fields, _ in singles))

@@ -41,7 +41,7 @@ def freeze_clock_at(platform, local):
     wall_clock.freeze(local)
 
 
-async def single_dates(platform, **changes):
+async def create_individually_sold_dates(platform, **changes):
     """Return a series whose dates are sold alone, and its events."""
     series = await create_weekly_series(
         platform, event=await platform.open_event(**TIMES, **PRICED), **changes
@@ -82,7 +82,7 @@ async def test_a_course_says_that_it_has_begun_or_is_over():
 
 async def test_calendar_without_open_dates_starts_at_the_next_cancelled_one():
     async with running_platform() as platform:
-        series, events = await single_dates(platform)
+        series, events = await create_individually_sold_dates(platform)
         for item in events[1:]:
             assert (await platform.organizer.post(f"/v1/events/{item}/cancel")).is_success
         for local, month in (("2031-03-19T12:00", ["March"]), ("2031-06-01T12:00", [])):
@@ -93,7 +93,7 @@ async def test_calendar_without_open_dates_starts_at_the_next_cancelled_one():
 
 async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
     async with running_platform() as platform:
-        _, events = await single_dates(platform)
+        _, events = await create_individually_sold_dates(platform)
         created = (await platform.register(events[0], person("Ada", payment="at_door"))).json()
         page_path, paid = f"/r/{created['link']}", {"amount_minor": 2500, "source": "transfer"}
         await platform.organizer.post(
@@ -170,7 +170,7 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
 
 async def test_rebooked_registration_records_the_date_it_replaces():
     async with running_platform() as platform:
-        _, events = await single_dates(platform, changeable_until=24)
+        _, events = await create_individually_sold_dates(platform, changeable_until=24)
         link = (await platform.register(events[0], person("Ada", payment="at_door"))).json()["link"]
         for event, before in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
             link = (
@@ -201,7 +201,7 @@ async def test_cancelled_held_date_links_to_the_payment_for_the_other_dates():
 async def test_check_in_for_the_wrong_date_reports_the_tickets_date():
     """All dates have the same title."""
     async with running_platform() as platform:
-        _, events = await single_dates(platform)
+        _, events = await create_individually_sold_dates(platform)
         created = (await platform.register(events[1], person("Ada", payment="at_door"))).json()
         scan = {"scan_id": "a", "ticket": created["registration"]["seats"][0]["ticket"]}
         refused = await platform.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)

@@ -11,7 +11,7 @@ import re
 from tests.support.platform import person, running_platform
 from veltrix.domain import limits
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.notices import Wanted
+from veltrix.ports.notification.notices import NoticeFilter
 
 ADA = {"email": " Ada@Example.org"}
 
@@ -40,7 +40,7 @@ async def test_response_is_identical_for_known_unknown_and_repeated_addresses():
         assert len(actions) == 2  # Ada's repeated request queues no third action
         ada_address_hash = (await platform.ledger.registration(created["registration"]["id"])).person
         assert actions[0].addresses == (ada_address_hash,)
-        assert (actions[0].kind, actions[0].wanted) == (AdminActionKind.TICKETS, Wanted(event=event))
+        assert (actions[0].kind, actions[0].wanted) == (AdminActionKind.TICKETS, NoticeFilter(event=event))
 
 
 async def test_api_resends_tickets_and_returns_404_for_an_unknown_event():

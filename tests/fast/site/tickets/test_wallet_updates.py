@@ -28,7 +28,7 @@ from veltrix.wallets.pass_content import WalletPassContent
 PUSH_TOKEN = "a1b2c3"
 
 
-def pass_in(response):
+def read_pass_json(response):
     """Return the parsed `pass.json` of a downloaded Apple Wallet pass."""
     with zipfile.ZipFile(io.BytesIO(response.content)) as archive:
         return json.loads(archive.read("pass.json"))
@@ -80,7 +80,9 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
         async with running_platform(settings) as platform:
             event = await platform.open_event()
             created = (await platform.register(event, person("Ada"))).json()
-            original_pass = pass_in(await platform.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en"))
+            original_pass = read_pass_json(
+                await platform.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en")
+            )
             service = original_pass["webServiceURL"].removeprefix("http://house") + "/v1"
             serial, pass_type = original_pass["serialNumber"], original_pass["passTypeIdentifier"]
             phone = platform.client(authorization=f"ApplePass {original_pass['authenticationToken']}")
@@ -107,8 +109,8 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
             unchanged = await platform.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
             assert unchanged.status_code == 204
             latest = await phone.get(f"{service}/passes/{pass_type}/{serial}")
-            assert pass_in(latest)["eventTicket"]["primaryFields"][0]["value"] == "New name"
-            (message,) = pass_in(latest)["eventTicket"]["backFields"]
+            assert read_pass_json(latest)["eventTicket"]["primaryFields"][0]["value"] == "New name"
+            (message,) = read_pass_json(latest)["eventTicket"]["backFields"]
             lines = message["value"].splitlines()
             assert (lines[0], lines[-1], message["changeMessage"]) == (
                 "New place: Quay",
@@ -128,7 +130,7 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
                 return len(pushes) == 3  # the dead token gets no second push
 
             await eventually(live_phone_notified_again)
-            voided_pass = pass_in(await phone.get(f"{service}/passes/{pass_type}/{serial}"))
+            voided_pass = read_pass_json(await phone.get(f"{service}/passes/{pass_type}/{serial}"))
             assert (voided_pass["voided"], "barcodes" in voided_pass) == (True, False)
             assert (await phone.delete(f"{path}/{serial}")).status_code == 200
             assert (await phone.get(path)).status_code == 204
@@ -176,7 +178,7 @@ async def test_passes_have_no_web_service_when_updates_are_disabled(files):
     assert (wallet_settings.pass_pushes, wallet_settings.pass_objects) == (None, None)
     async with running_platform(fast_settings(apple_passes=wallet_settings.apple_passes)) as platform:
         link = (await platform.register(await platform.open_event())).json()["link"]
-        wallet_pass = pass_in(await platform.public.get(f"/r/{link}/apple-wallet/1"))
+        wallet_pass = read_pass_json(await platform.public.get(f"/r/{link}/apple-wallet/1"))
         assert "webServiceURL" not in wallet_pass
         serial, type_ = wallet_pass["serialNumber"], wallet_pass["passTypeIdentifier"]
         assert (await platform.public.get(f"/wallet/en/v1/passes/{type_}/{serial}")).status_code == 404

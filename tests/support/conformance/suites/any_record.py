@@ -47,7 +47,7 @@ NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need 
 Opener = Callable[..., Awaitable[WholeLedger]]
 
 
-anything = st.one_of(
+arbitrary_json_values = st.one_of(
     st.sampled_from([600, 3_000, 6_000, 60_000]).map(letters),
     st.text(max_size=20),
     st.integers(-(2**53) + 1, 2**53 - 1),
@@ -117,15 +117,15 @@ def paths_of(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]
         yield from paths_of(child, (*path, key))
 
 
-def with_all(value: Any, kinds: type, new: Any) -> Any:
+def replace_values_of_type(value: Any, kinds: type, new: Any) -> Any:
     """Replace every value of type `kinds` in a command, except under `PRESERVED_KEYS`."""
     if isinstance(value, dict):
         return {
-            key: child if key in PRESERVED_KEYS else with_all(child, kinds, new)
+            key: child if key in PRESERVED_KEYS else replace_values_of_type(child, kinds, new)
             for key, child in value.items()
         }
     if isinstance(value, list):
-        return [with_all(child, kinds, new) for child in value]
+        return [replace_values_of_type(child, kinds, new) for child in value]
     return new if type(value) is kinds else value
 
 
@@ -134,7 +134,7 @@ PRESERVED_KEYS = frozenset(
 )
 
 
-def with_value(value: Any, path: Sequence[Any], new: Any) -> Any:
+def replace_value_at(value: Any, path: Sequence[Any], new: Any) -> Any:
     """Return a copy of a JSON document with `new` at `path`."""
     changed = json.loads(json.dumps(value))
     inner = changed
@@ -210,7 +210,7 @@ def test_records_with_arbitrary_field_values_are_decided(
         command = sample_log.command(data.draw(st.sampled_from(sorted(KINDS))), number)
         for _ in range(data.draw(st.integers(1, 3))):
             path = data.draw(st.sampled_from(list(paths_of(command))))
-            command = with_value(command, path, data.draw(anything))
+            command = replace_value_at(command, path, data.draw(arbitrary_json_values))
         values.append(json.dumps(command).encode())
     values += sample_log.final_records()
 
@@ -229,12 +229,24 @@ def test_records_with_arbitrary_field_values_are_decided(
         asyncio.run(check(Path(directory)))
 
 
-NUMBERS = (0, -1, 2**31, 10**13, 253_402_300_799_999, 253_402_300_800_000, 2**48, 2**53 - 1, 1 - 2**53)
+EXTREME_NUMBERS = (
+    0,
+    -1,
+    2**31,
+    10**13,
+    253_402_300_799_999,
+    253_402_300_800_000,
+    2**48,
+    2**53 - 1,
+    1 - 2**53,
+)
 """Boundary integers. 253_402_300_799_999 is the last millisecond of the year 9999."""
 
 
 @pytest.mark.parametrize("rules", sorted(RULES))
-@pytest.mark.parametrize(("kinds", "values"), [(int, NUMBERS), (str, (letters(600), letters(6_000), ""))])
+@pytest.mark.parametrize(
+    ("kinds", "values"), [(int, EXTREME_NUMBERS), (str, (letters(600), letters(6_000), ""))]
+)
 async def test_extreme_values_in_all_fields_are_decided(
     open_ledger: Opener, tmp_path: Path, rules: int, kinds: type, values: tuple[Any, ...]
 ):
@@ -243,7 +255,9 @@ async def test_extreme_values_in_all_fields_are_decided(
     records = sample_log.values
     for number, value in enumerate(values):
         for kind in sorted(KINDS.keys() - {"adopt_rules"}):
-            records.append(json.dumps(with_all(sample_log.command(kind, number), kinds, value)).encode())
+            records.append(
+                json.dumps(replace_values_of_type(sample_log.command(kind, number), kinds, value)).encode()
+            )
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
@@ -300,7 +314,7 @@ async def test_oversized_person_id_does_not_halt_the_partition(
     """PostgreSQL cannot index 6,000 letters. The newest rules refuse them; older ones may quarantine."""
     sample_log = SampleLog(rules)
     record = json.dumps(
-        with_value(sample_log.command("register"), ("body", "person"), letters(6_000))
+        replace_value_at(sample_log.command("register"), ("body", "person"), letters(6_000))
     ).encode()
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)

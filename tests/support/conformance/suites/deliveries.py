@@ -2,7 +2,7 @@
 
 A notice is a queued mail or webhook, which a worker claims under a lease. A target is a webhook endpoint or a
 mail server, with its circuit breaker. A held notice waits for an operator to release or drop it. An admin
-action is a queued instruction, such as "send again", and `Wanted` is a search filter.
+action is a queued instruction, such as "send again", and `NoticeFilter` is a search filter.
 
 `mail(seq)` and `hook(seq)` build numbered notices, and `plan` stores them. `result(claim, status, at_ms,
 next_ms, outcome)` describes an attempt that took 20 ms and has the detail "said so". Without an outcome, the
@@ -40,8 +40,8 @@ from veltrix.ports.notification.notices import (
     Claimed,
     ConcurrencyLimit,
     ConcurrencyLimits,
+    NoticeFilter,
     NoticeStatus,
-    Wanted,
     account_target,
 )
 
@@ -95,7 +95,7 @@ async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
         ),
     ]
     assert rows[0].latency_ms == 20
-    (stored,) = await deliveries.adapter.search(Wanted(ids=(mail(1).id,)), None, 5)
+    (stored,) = await deliveries.adapter.search(NoticeFilter(ids=(mail(1).id,)), None, 5)
     assert (stored.attempts, stored.status, stored.tried_ms) == (2, NoticeStatus.ACCEPTED, 3_040)
 
 
@@ -121,7 +121,7 @@ async def test_held_and_pending_notices_record_when_they_were_planned(
     before_ms = time.time() * 1000
     await plan(deliveries.adapter, mail(1), mail(2))
     after_ms = time.time() * 1000
-    stored = await deliveries.adapter.search(Wanted(), None, 5)
+    stored = await deliveries.adapter.search(NoticeFilter(), None, 5)
     assert len(stored) == 2
     for delivery in stored:
         assert delivery.planned_ms is not None
@@ -142,7 +142,7 @@ async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
     )
     (row,) = await deliveries.adapter.attempts(mail(1).id)
     assert (row.number, row.started_ms, row.outcome, row.detail) == (1, 1_000, "unknown", LEASE_LOST)
-    (held,) = await deliveries.adapter.search(Wanted(held=True), None, 5)
+    (held,) = await deliveries.adapter.search(NoticeFilter(held=True), None, 5)
     assert (held.notice.id, held.detail, held.held) == (hook(2).id, HELD_UNKNOWN, True)
     assert (
         await deliveries.adapter.finish(
@@ -164,11 +164,11 @@ async def test_unknown_attempts_stay_searchable_after_a_successful_retry(
     assert await claim_and_finish(deliveries.adapter, now_ms=1_000 + LEASE_MS) == [2, 3, 4]
     assert (await deliveries.adapter.counts())[NoticeStatus.ACCEPTED] == 4
     assert await deliveries.adapter.unknown_attempts() == 3
-    stored = await deliveries.adapter.search(Wanted(outcome=Sent.UNKNOWN), None, 10)
+    stored = await deliveries.adapter.search(NoticeFilter(outcome=Sent.UNKNOWN), None, 10)
     assert [delivery.notice.seq for delivery in stored] == [4, 3, 2]
-    mails = await deliveries.adapter.search(Wanted(outcome=Sent.UNKNOWN, channel="email"), None, 10)
+    mails = await deliveries.adapter.search(NoticeFilter(outcome=Sent.UNKNOWN, channel="email"), None, 10)
     assert [delivery.notice.seq for delivery in mails] == [2]
-    assert len(await deliveries.adapter.search(Wanted(outcome=Sent.ACCEPTED), None, 10)) == 4
+    assert len(await deliveries.adapter.search(NoticeFilter(outcome=Sent.ACCEPTED), None, 10)) == 4
 
 
 async def test_only_the_latest_attempts_are_kept(deliveries: AdapterUnderTest[WholeNotices]):
@@ -187,7 +187,9 @@ async def test_expired_notice_is_not_claimed(deliveries: AdapterUnderTest[WholeN
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [2, 3]
     counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.EXPIRED], counts[NoticeStatus.ATTEMPTING]) == (1, 2)
-    (stored,) = await deliveries.adapter.search(Wanted(statuses=frozenset({NoticeStatus.EXPIRED})), None, 5)
+    (stored,) = await deliveries.adapter.search(
+        NoticeFilter(statuses=frozenset({NoticeStatus.EXPIRED})), None, 5
+    )
     assert (stored.notice, stored.attempts, stored.due_ms) == (mail(1, expires_ms=900), 0, None)
 
 
@@ -261,13 +263,15 @@ async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
     disabled = Target("ep_1", TargetState.DISABLED, since_ms=900, why="410 Gone")
     await deliveries.adapter.change_target(disabled)
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [3]
-    dead = await deliveries.adapter.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 5)
+    dead = await deliveries.adapter.search(NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})), None, 5)
     assert [(delivery.notice.seq, delivery.detail, delivery.attempts) for delivery in dead] == [
         (2, "the endpoint is disabled: 410 Gone", 0),
         (1, "the endpoint is disabled: 410 Gone", 0),
     ]
     enable = AdminAction(AdminActionKind.ENABLE, "org", created_ms=2_000, target="ep_1", seq=1)
-    replay = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=Wanted(target="ep_1"), seq=2)
+    replay = AdminAction(
+        AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=NoticeFilter(target="ep_1"), seq=2
+    )
     await deliveries.adapter.carry_out(enable, Progress(), 2_000)
     await deliveries.adapter.carry_out(replay, Progress(1), 2_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=2_000) == [1, 2]
@@ -301,7 +305,7 @@ async def test_ordered_notices_released_together_keep_their_order(
     await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)), hook(4))
     assert await deliveries.adapter.hold(0, 4) == 4
     if by_action:
-        release = AdminAction(AdminActionKind.RELEASE, "org", created_ms=1_000, wanted=Wanted(), seq=1)
+        release = AdminAction(AdminActionKind.RELEASE, "org", created_ms=1_000, wanted=NoticeFilter(), seq=1)
         await deliveries.adapter.carry_out(release, Progress(), 1_000)
     else:
         assert await deliveries.adapter.release(send=True) == 4
@@ -319,7 +323,9 @@ async def test_held_ordered_notice_blocks_later_ones_until_dropped(
     (first,) = await claim(deliveries.adapter)
     await deliveries.adapter.finish([result(first, NoticeStatus.UNKNOWN, 1_000, None, Sent.UNKNOWN)])
     assert await claim(deliveries.adapter, 2_000) == []
-    drop = AdminAction(AdminActionKind.DROP, "org", created_ms=3_000, wanted=Wanted(ids=(hook(1).id,)), seq=1)
+    drop = AdminAction(
+        AdminActionKind.DROP, "org", created_ms=3_000, wanted=NoticeFilter(ids=(hook(1).id,)), seq=1
+    )
     await deliveries.adapter.carry_out(drop, Progress(), 3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [2]
 
@@ -352,23 +358,23 @@ async def test_search_filters_and_pages_newest_first(deliveries: AdapterUnderTes
     await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4, "ep_2", "other"))
     store = deliveries.adapter
 
-    async def seqs(wanted: Wanted, before: int | None = None, limit: int = 10) -> list[int]:
+    async def seqs(wanted: NoticeFilter, before: int | None = None, limit: int = 10) -> list[int]:
         return [delivery.notice.seq for delivery in await store.search(wanted, before, limit)]
 
-    assert await seqs(Wanted()) == [4, 3, 2, 1]
-    page = await store.search(Wanted("org"), None, 2)
+    assert await seqs(NoticeFilter()) == [4, 3, 2, 1]
+    page = await store.search(NoticeFilter("org"), None, 2)
     assert [delivery.notice.seq for delivery in page] == [4, 3]
-    assert await seqs(Wanted("org"), page[-1].place) == [2, 1]
-    assert await seqs(Wanted("nobody")) == []
-    assert await seqs(Wanted(event="evt")) == [3, 2, 1]
-    assert await seqs(Wanted(channel="email")) == [2, 1]
-    assert await seqs(Wanted(registration="reg_2", channel="email")) == [2]
-    assert await seqs(Wanted(target="ep_2")) == [4]
-    assert await seqs(Wanted(target="email", kind="confirmed")) == [2, 1]
-    assert await seqs(Wanted(since_ms=103, until_ms=200)) == [4, 3]
-    assert await seqs(Wanted(ids=(mail(1).id, hook(3).id))) == [3, 1]
-    assert await seqs(Wanted(statuses=frozenset({NoticeStatus.DEAD}))) == []
-    assert await seqs(Wanted(held=True)) == []
+    assert await seqs(NoticeFilter("org"), page[-1].place) == [2, 1]
+    assert await seqs(NoticeFilter("nobody")) == []
+    assert await seqs(NoticeFilter(event="evt")) == [3, 2, 1]
+    assert await seqs(NoticeFilter(channel="email")) == [2, 1]
+    assert await seqs(NoticeFilter(registration="reg_2", channel="email")) == [2]
+    assert await seqs(NoticeFilter(target="ep_2")) == [4]
+    assert await seqs(NoticeFilter(target="email", kind="confirmed")) == [2, 1]
+    assert await seqs(NoticeFilter(since_ms=103, until_ms=200)) == [4, 3]
+    assert await seqs(NoticeFilter(ids=(mail(1).id, hook(3).id))) == [3, 1]
+    assert await seqs(NoticeFilter(statuses=frozenset({NoticeStatus.DEAD}))) == []
+    assert await seqs(NoticeFilter(held=True)) == []
 
 
 async def test_replay_requeues_the_organizers_finished_notices_except_suppressed(
@@ -387,7 +393,7 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
         AdminActionKind.REPLAY,
         "org",
         created_ms=2_000,
-        wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})),
+        wanted=NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})),
         seq=1,
     )
     assert await deliveries.adapter.carry_out(replay_dead, Progress(), 2_000) == Progress(1)
@@ -396,19 +402,19 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
     await deliveries.adapter.finish([result(retry, NoticeStatus.ACCEPTED, 2_000, None, Sent.ACCEPTED)])
     assert [row.number for row in await deliveries.adapter.attempts(hook(1).id)] == [1, 2]
     replay_all = AdminAction(
-        AdminActionKind.REPLAY, "org", created_ms=3_000, wanted=Wanted(since_ms=0), seq=2
+        AdminActionKind.REPLAY, "org", created_ms=3_000, wanted=NoticeFilter(since_ms=0), seq=2
     )
     await deliveries.adapter.carry_out(replay_all, Progress(1), 3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [1, 2]
     foreign_replay = AdminAction(
-        AdminActionKind.REPLAY, "another", created_ms=4_000, wanted=Wanted(organizer="org"), seq=3
+        AdminActionKind.REPLAY, "another", created_ms=4_000, wanted=NoticeFilter(organizer="org"), seq=3
     )
     await deliveries.adapter.carry_out(foreign_replay, Progress(2), 4_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=4_000) == []
     suppressed = frozenset({NoticeStatus.SUPPRESSED})
     await deliveries.adapter.carry_out(
         AdminAction(
-            AdminActionKind.REPLAY, "org", created_ms=5_000, wanted=Wanted(statuses=suppressed), seq=4
+            AdminActionKind.REPLAY, "org", created_ms=5_000, wanted=NoticeFilter(statuses=suppressed), seq=4
         ),
         Progress(3),
         5_000,
@@ -429,7 +435,7 @@ async def test_each_page_of_an_admin_action_is_executed_once(
         await lasting_deliveries.adapter.finish(
             [result(lease, NoticeStatus.DEAD, 1_000, None, Sent.NOT_SENT) for lease in claimed]
         )
-    action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=Wanted(), seq=1)
+    action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=NoticeFilter(), seq=1)
     tries = [lasting_deliveries.adapter.carry_out(action, Progress(), 2_000) for _ in range(4)]
     results = await asyncio.gather(*tries, return_exceptions=True)
     (progress,) = [outcome for outcome in results if isinstance(outcome, Progress)]
@@ -460,12 +466,16 @@ async def test_admin_action_ignores_notices_created_after_it(deliveries: Adapter
     await plan(deliveries.adapter, mail(1), mail(2), mail(3, 5_000))
     await deliveries.adapter.hold(0, 3)
     action = AdminAction(
-        AdminActionKind.RELEASE, "org", created_ms=2_000, wanted=Wanted(ids=(mail(1).id, mail(3).id)), seq=1
+        AdminActionKind.RELEASE,
+        "org",
+        created_ms=2_000,
+        wanted=NoticeFilter(ids=(mail(1).id, mail(3).id)),
+        seq=1,
     )
     await deliveries.adapter.carry_out(action, Progress(), 2_000)
     assert await deliveries.adapter.held() == 2
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [1]
-    drop = AdminAction(AdminActionKind.DROP, "org", created_ms=6_000, wanted=Wanted(event="evt"), seq=2)
+    drop = AdminAction(AdminActionKind.DROP, "org", created_ms=6_000, wanted=NoticeFilter(event="evt"), seq=2)
     await deliveries.adapter.carry_out(drop, Progress(1), 6_000)
     counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.SUPPRESSED], counts[NoticeStatus.ACCEPTED]) == (2, 1)
@@ -533,7 +543,7 @@ async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
     assert await store.reroute(organizer, own_account=True) == 2
     queues = [(backlog.target, backlog.channel, backlog.waiting) for backlog in await store.backlog()]
     assert queues == [("email", "email", 1), (account, "email", 2), ("ep_1", "webhook", 1)]
-    mails = await store.search(Wanted(channel="email"), None, 10)
+    mails = await store.search(NoticeFilter(channel="email"), None, 10)
     assert [delivery.notice.target for delivery in mails] == [account, "email", account, account]
     assert {delivery.notice.channel for delivery in mails} == {"email"}
     assert await store.reroute(organizer, own_account=False) == 3
@@ -590,7 +600,9 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Ad
     throttled = Target("ep_2", blocked_until_ms=now_ms + 600_000)
     assert await store.change_target(paused) and await store.change_target(throttled)
     assert await store.correct_times(now_ms) == 3
-    due_ms = {delivery.notice.seq: delivery.due_ms for delivery in await store.search(Wanted(), None, 10)}
+    due_ms = {
+        delivery.notice.seq: delivery.due_ms for delivery in await store.search(NoticeFilter(), None, 10)
+    }
     assert due_ms == {1: now_ms + 30_000, 2: now_ms + LEASE_MS, 3: 5_000, 4: now_ms, 5: 2 * day_ms}
     assert [lease.notice.seq for lease in await claim(store, now_ms)] == [4]
     resumed, waiting = await store.targets(["ep_1", "ep_2"])

@@ -12,16 +12,16 @@ import pytest
 from veltrix.ports.documents import Document, Selection
 from veltrix.ports.errors import Unavailable
 
-FIRST = Document(
+FIRST_NOTE = Document(
     "acme", "note", "n1", b"\x00one", created_ms=10, event="evt_1", about="reg_1", due_ms=0, expires_ms=500
 )
-SECOND = Document(
+SECOND_NOTE = Document(
     "acme", "note", "n2", b"two", created_ms=20, event="evt_1", about="reg_2", due_ms=30, expires_ms=0
 )
-THIRD = Document(
+THIRD_NOTE = Document(
     "acme", "note", "n3", b"three", created_ms=20, event="evt_2", about="reg_1", due_ms=25, expires_ms=600
 )
-OTHER = Document(
+OTHER_ORGANIZERS_NOTE = Document(
     "other", "note", "n1", b"theirs", created_ms=15, event="evt_1", about="reg_1", due_ms=40, expires_ms=0
 )
 JOB = Document("acme", "job", "n1", b"job", created_ms=15, due_ms=5)
@@ -30,25 +30,28 @@ JOB = Document("acme", "job", "n1", b"job", created_ms=15, due_ms=5)
 @pytest.fixture
 async def filled(documents):
     """Return a store that contains the five sample documents."""
-    assert await documents.adapter.add([FIRST, SECOND, THIRD, OTHER, JOB]) == [True] * 5
+    assert (
+        await documents.adapter.add([FIRST_NOTE, SECOND_NOTE, THIRD_NOTE, OTHER_ORGANIZERS_NOTE, JOB])
+        == [True] * 5
+    )
     return documents.adapter
 
 
 async def test_duplicate_document_is_refused_and_the_rest_of_its_batch_is_stored(filled):
-    new = replace(FIRST, id="n9")
-    assert await filled.add([replace(FIRST, content=b"no"), new]) == [False, True]
-    assert await filled.document("acme", "note", "n1") == FIRST
+    new = replace(FIRST_NOTE, id="n9")
+    assert await filled.add([replace(FIRST_NOTE, content=b"no"), new]) == [False, True]
+    assert await filled.document("acme", "note", "n1") == FIRST_NOTE
     assert await filled.document("acme", "note", "n9") == new
     assert await filled.document("acme", "note", "n8") is None
     assert await filled.add([]) == []
 
 
 async def test_document_update_needs_current_version_and_keeps_immutable_fields(filled):
-    changed = replace(FIRST, content=b"new", due_ms=7, expires_ms=8, created_ms=99, event="x", about="y")
+    changed = replace(FIRST_NOTE, content=b"new", due_ms=7, expires_ms=8, created_ms=99, event="x", about="y")
     assert [await filled.change(changed) for _ in range(2)] == [True, False]
-    expected = replace(FIRST, content=b"new", due_ms=7, expires_ms=8, version=2)
+    expected = replace(FIRST_NOTE, content=b"new", due_ms=7, expires_ms=8, version=2)
     assert await filled.document("acme", "note", "n1") == expected
-    assert not await filled.change(replace(FIRST, id="n8"))
+    assert not await filled.change(replace(FIRST_NOTE, id="n8"))
 
 
 async def test_documents_are_listed_in_pages_newest_first(filled):
@@ -66,30 +69,30 @@ async def test_documents_are_listed_in_pages_newest_first(filled):
 
 
 async def test_latest_returns_the_newest_document_of_each_subject(filled):
-    newer = replace(SECOND, id="n4")
+    newer = replace(SECOND_NOTE, id="n4")
     await filled.add([newer])
     stored = await filled.latest("acme", "note", ["reg_1", "reg_2", "reg_2", "reg_3", ""])
-    assert sorted(stored, key=lambda document: document.id) == [THIRD, newer]
+    assert sorted(stored, key=lambda document: document.id) == [THIRD_NOTE, newer]
     assert await filled.latest("acme", "job", ["reg_1"]) == await filled.latest("acme", "note", []) == []
 
 
 async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled):
-    assert await filled.due("note", 40, 9) == [THIRD, SECOND, OTHER]
-    assert await filled.due("note", 30, 1) == [THIRD]
-    assert await filled.change(replace(THIRD, due_ms=0))
-    assert await filled.due("note", 30, 9) == [SECOND]
+    assert await filled.due("note", 40, 9) == [THIRD_NOTE, SECOND_NOTE, OTHER_ORGANIZERS_NOTE]
+    assert await filled.due("note", 30, 1) == [THIRD_NOTE]
+    assert await filled.change(replace(THIRD_NOTE, due_ms=0))
+    assert await filled.due("note", 30, 9) == [SECOND_NOTE]
 
 
 async def test_documents_are_deleted_by_id_subject_or_expiry(filled):
     assert [await filled.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
     assert await filled.forget("acme", "") == 0
     assert await filled.forget("acme", "reg_1") == 2
-    assert await filled.document("other", "note", "n1") == OTHER
-    await filled.add([FIRST, THIRD])
+    assert await filled.document("other", "note", "n1") == OTHER_ORGANIZERS_NOTE
+    await filled.add([FIRST_NOTE, THIRD_NOTE])
     assert await filled.expire(499, 9) == 0
     assert await filled.expire(600, 1) == 1
     assert await filled.expire(600, 9) == 1
-    assert await filled.document("acme", "note", "n2") == SECOND
+    assert await filled.document("acme", "note", "n2") == SECOND_NOTE
 
 
 async def test_closed_document_store_raises_unavailable(documents):
@@ -97,7 +100,7 @@ async def test_closed_document_store_raises_unavailable(documents):
     await documents.adapter.close()
     for call in (
         documents.adapter.document("a", "b", "c"),
-        documents.adapter.add([FIRST]),
+        documents.adapter.add([FIRST_NOTE]),
         documents.adapter.expire(1, 1),
     ):
         with pytest.raises(Unavailable):

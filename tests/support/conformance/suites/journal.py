@@ -55,7 +55,7 @@ PAID = JournalRow(
     row=entry("ord_a", "ord_a", "2031-01-02"),
     device="dev_1",
 )
-FOREIGN = JournalRow(
+OTHER_ORGANIZERS_CHARGE = JournalRow(
     "other",
     "evt_3",
     "reg_3",
@@ -66,7 +66,7 @@ FOREIGN = JournalRow(
     at_ms=150,
     row=charge("ord_a", "2031-02-01"),
 )
-PAID_FOR = JournalRow(
+PAID_FOR_OTHER_ORDER = JournalRow(
     "acme",
     "evt_1",
     "reg_1",
@@ -77,7 +77,7 @@ PAID_FOR = JournalRow(
     at_ms=300,
     row=entry("ord_b", "ord_a", "2031-02-03"),
 )
-ELSEWHERE = JournalRow(
+OTHER_PARTITIONS_CHARGE = JournalRow(
     "acme", "evt_2", "reg_5", "EUR", partition=1, seq=7, index=0, at_ms=200, row=charge("ord_a", "2031-02-01")
 )
 CURSORS = {0: Cursor(seq=3, mark="c"), 1: Cursor(seq=7, mark="g")}
@@ -87,25 +87,30 @@ CURSORS = {0: Cursor(seq=3, mark="c"), 1: Cursor(seq=7, mark="g")}
 async def filled(journal_store):
     """Return a store that contains the five sample rows, in two partitions."""
     store = journal_store.adapter
-    first = JournalBatch([CHARGED, PAID, FOREIGN, PAID_FOR], {"evt_1": b"\x00terms", "reg_9": b"account"})
+    first = JournalBatch(
+        [CHARGED, PAID, OTHER_ORGANIZERS_CHARGE, PAID_FOR_OTHER_ORDER],
+        {"evt_1": b"\x00terms", "reg_9": b"account"},
+    )
     assert await store.append(0, Cursor(), CURSORS[0], first)
-    assert await store.append(1, Cursor(), CURSORS[1], JournalBatch([ELSEWHERE], {"evt_2": b"other"}))
+    assert await store.append(
+        1, Cursor(), CURSORS[1], JournalBatch([OTHER_PARTITIONS_CHARGE], {"evt_2": b"other"})
+    )
     return store
 
 
 async def test_rows_are_listed_by_time_across_partitions(filled):
-    assert await filled.rows(ACME, None, 10) == [CHARGED, PAID, ELSEWHERE, PAID_FOR]
-    assert await filled.rows(ACME, CHARGED.position, 2) == [PAID, ELSEWHERE]
-    assert await filled.rows(ACME, PAID_FOR.position, 2) == []
-    assert await filled.rows(RowFilter("other"), None, 10) == [FOREIGN]
+    assert await filled.rows(ACME, None, 10) == [CHARGED, PAID, OTHER_PARTITIONS_CHARGE, PAID_FOR_OTHER_ORDER]
+    assert await filled.rows(ACME, CHARGED.position, 2) == [PAID, OTHER_PARTITIONS_CHARGE]
+    assert await filled.rows(ACME, PAID_FOR_OTHER_ORDER.position, 2) == []
+    assert await filled.rows(RowFilter("other"), None, 10) == [OTHER_ORGANIZERS_CHARGE]
 
 
 @pytest.mark.parametrize(
     ("conditions", "expected"),
     [
-        ({"order": "ord_a"}, [CHARGED, PAID, ELSEWHERE]),
-        ({"events": frozenset({"evt_2", "evt_3"})}, [ELSEWHERE]),
-        ({"first_day": "2031-01-31", "last_day": "2031-02-01"}, [CHARGED, ELSEWHERE]),
+        ({"order": "ord_a"}, [CHARGED, PAID, OTHER_PARTITIONS_CHARGE]),
+        ({"events": frozenset({"evt_2", "evt_3"})}, [OTHER_PARTITIONS_CHARGE]),
+        ({"first_day": "2031-01-31", "last_day": "2031-02-01"}, [CHARGED, OTHER_PARTITIONS_CHARGE]),
         ({"order": "ord_a", "events": frozenset({"evt_1"}), "last_day": "2031-01-30"}, [PAID]),
     ],
 )
@@ -117,8 +122,8 @@ async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocati
     late = replace(PAID, seq=4, at_ms=400, row=entry("ord_a", "ord_a", "2031-01-31"))
     allocated = replace(late, index=2, row=structs.replace(late.row, kind=EntryKind.ALLOCATION))
     assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([late, allocated]))
-    assert await filled.cash_rows(MonthFilter("acme"), None, 10) == [PAID_FOR, late, PAID]
-    assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR.cash_position, 1) == [late]
+    assert await filled.cash_rows(MonthFilter("acme"), None, 10) == [PAID_FOR_OTHER_ORDER, late, PAID]
+    assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR_OTHER_ORDER.cash_position, 1) == [late]
     assert await filled.cash_rows(MonthFilter("acme", month="2031-01"), None, 10) == [late, PAID]
     assert await filled.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), None, 10) == []
 
@@ -183,7 +188,7 @@ async def test_large_batch_replaces_and_deletes_states(filled):
 async def test_a_reset_empties_one_partition(filled):
     assert await filled.reset(0, CURSORS[0])
     assert await filled.cursors() == {1: CURSORS[1]}
-    assert await filled.rows(ACME, None, 10) == [ELSEWHERE]
+    assert await filled.rows(ACME, None, 10) == [OTHER_PARTITIONS_CHARGE]
     assert (await filled.states(0, ["evt_1"]), await filled.states(1, ["evt_2"])) == ({}, {"evt_2": b"other"})
     assert await filled.append(0, Cursor(), Cursor(seq=1, mark="a"), JournalBatch([CHARGED]))
 

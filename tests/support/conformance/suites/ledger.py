@@ -21,7 +21,13 @@ import pytest
 from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, build_changes, gateway, rows
 from tests.support.conformance.ledger_examples import decision
-from tests.support.domain.partition import ORGANIZER, category, dummy_payload, event_spec, with_capacity
+from tests.support.domain.partition import (
+    ORGANIZER,
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    with_capacity,
+)
 from tests.support.draws import OPEN_FOR_MS, SECRET, draw_spec
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
@@ -69,7 +75,7 @@ from veltrix.ports.ledger import Due, PoolRow, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.queries import Filter
 
-FAR_MS = 10**15
+FAR_FUTURE_MS = 10**15
 
 
 async def test_new_partition_starts_at_offset_zero(ledger: AdapterUnderTest[WholeLedger]):
@@ -219,7 +225,7 @@ async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[Whole
     owner = await gateway(ledger.adapter)
     two_pools = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("side", capacity=5)),
-        categories=(category("std"), category("extra", "side")),
+        categories=(make_ticket_type("std"), make_ticket_type("extra", "side")),
     )
     created = await owner.decide(owner.envelope(CreateEvent(two_pools, "key_hash")))
     event = created.decisions[0].event
@@ -372,7 +378,7 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
 ):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
-    priced = (replace(category("std"), price_minor=500),)
+    priced = (replace(make_ticket_type("std"), price_minor=500),)
     event = await owner.create(event_spec(categories=priced, payment=PaymentTerms(online=OnlinePayment())))
     first, second = await owner.create_registration(event), await owner.create_registration(event)
     body = RecordPayment(first.id, first.person, amount_minor=500, practice=True)
@@ -480,7 +486,7 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnde
     """An order's origin is the buyer's network and mailbox. Cancelled tickets do not count as unpaid."""
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(11)))
-    spec = event_spec(2, categories=(category("std", price_minor=100),), waitlist=Waitlist(5))
+    spec = event_spec(2, categories=(make_ticket_type("std", price_minor=100),), waitlist=Waitlist(5))
     event = await owner.create(replace(spec, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit()))
     orders = [owner.register(event) for _ in range(4)]
     for index, order in enumerate(orders):
@@ -794,13 +800,13 @@ async def test_hold_extension_counts_from_its_own_commit(
         owner.envelope(ExtendHold(held.id, ttl_s=100), event), owner.envelope(Cancel(cancelled.id), event)
     )
     clock.ms += 99_999
-    assert await ledger.adapter.due(0, FAR_MS - 1, 10) == [
+    assert await ledger.adapter.due(0, FAR_FUTURE_MS - 1, 10) == [
         Due("org_1", event, "", hold_number=0, due_ms=event_spec().ends_ms())
     ]
     clock.ms += 1
-    due = await ledger.adapter.due(0, FAR_MS - 1, 10)
+    due = await ledger.adapter.due(0, FAR_FUTURE_MS - 1, 10)
     assert [(timer.registration, timer.hold_number) for timer in due] == [(held.id, 2), ("", 0)]
-    assert await ledger.adapter.due(0, FAR_MS, 1) == due[:1]
+    assert await ledger.adapter.due(0, FAR_FUTURE_MS, 1) == due[:1]
 
 
 async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnderTest[WholeLedger]):
@@ -936,7 +942,7 @@ async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
     assert await swept_keys(ledger.adapter, 0, -1, start_ms + 1, 2) == unused[:2]
     assert await swept_keys(ledger.adapter, 0, 4, start_ms + 1, 10) == unused[2:]
     assert await swept_keys(ledger.adapter, 0, -1, start_ms, 10) == []
-    assert await swept_keys(ledger.adapter, 1, -1, FAR_MS, 10) == []
+    assert await swept_keys(ledger.adapter, 1, -1, FAR_FUTURE_MS, 10) == []
 
 
 async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTest[WholeLedger]):

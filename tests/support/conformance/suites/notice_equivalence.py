@@ -32,19 +32,19 @@ from veltrix.ports.notification.notices import (
     ConcurrencyLimits,
     Delivery,
     Notice,
+    NoticeFilter,
     NoticeStatus,
     Planned,
     Result,
-    Wanted,
 )
 
 NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 LEASE_MS = 1_000
 EVENTS = ("evt_1", "evt_2")
 PEOPLE = ("anna", "berta")
-HOOKS = ("hook_1", "hook_2")
-TARGETS = ("email", *HOOKS)
-RATES = (0.0, 0.0, 0.7, 3.0, 11.0)
+WEBHOOK_ENDPOINTS = ("hook_1", "hook_2")
+TARGETS = ("email", *WEBHOOK_ENDPOINTS)
+RATES_PER_S = (0.0, 0.0, 0.7, 3.0, 11.0)
 STATUSES_BY_OUTCOME = {
     Sent.ACCEPTED: (NoticeStatus.ACCEPTED,),
     Sent.REFUSED: (NoticeStatus.REFUSED, NoticeStatus.DEAD),
@@ -95,7 +95,7 @@ class RandomOperations:
 
     def _notice(self) -> Notice:
         is_webhook = self.random.random() < 0.6
-        recipient = self.random.choice(HOOKS if is_webhook else PEOPLE)
+        recipient = self.random.choice(WEBHOOK_ENDPOINTS if is_webhook else PEOPLE)
         channel = "webhook" if is_webhook else "email"
         created_ms = self.now_ms - self.random.randrange(500)
         expires_ms = self.now_ms + self.random.randrange(3_000) if self._seldom() else None
@@ -109,7 +109,8 @@ class RandomOperations:
     async def claim(self) -> None:
         """Claim notices under random concurrency limits."""
         allowed = ConcurrencyLimits(
-            self._limit_row(), {name: self._limit_row() for name in TARGETS if self.random.random() < 0.5}
+            self._random_limit(),
+            {name: self._random_limit() for name in TARGETS if self.random.random() < 0.5},
         )
         limit = 100 if self.ordered else self.random.randrange(1, 6)
 
@@ -119,12 +120,12 @@ class RandomOperations:
 
         self.claims += await self.call_all(claimed)
 
-    def _limit_row(self) -> ConcurrencyLimit:
+    def _random_limit(self) -> ConcurrencyLimit:
         random = self.random
         if self.ordered:
             return ConcurrencyLimit(100, hold=self._seldom())
         return ConcurrencyLimit(
-            random.randrange(5), random.choice(RATES), random.randrange(1, 4), self._seldom()
+            random.randrange(5), random.choice(RATES_PER_S), random.randrange(1, 4), self._seldom()
         )
 
     async def finish(self) -> None:
@@ -145,7 +146,10 @@ class RandomOperations:
 
     async def change_target(self) -> None:
         """Apply a random circuit breaker transition to a target."""
-        name, change = self.random.choice(TARGETS), self.random.choice(CHANGES[2 * self.ordered :])
+        name, change = (
+            self.random.choice(TARGETS),
+            self.random.choice(BREAKER_TRANSITIONS[2 * self.ordered :]),
+        )
         await self.call_all(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
 
     async def hold(self) -> None:
@@ -167,7 +171,7 @@ class RandomOperations:
             AdminActionKind.ENABLE,
             AdminActionKind.UNBOUNCE,
         )
-        wanted = Wanted(
+        wanted = NoticeFilter(
             event=self.random.choice((None, *EVENTS)), target=self.random.choice((None, None, *TARGETS))
         )
         action = AdminAction(self.random.choice(kinds), "org", self.now_ms, wanted, seq=progress.seq + 1)
@@ -185,7 +189,7 @@ def _open_breaker(target: Target, now_ms: int) -> Target:
     return replace(target, state=TargetState.OPEN, since_ms=now_ms, opened=1, blocked_until_ms=now_ms + 500)
 
 
-CHANGES: tuple[Callable[[Target, int], Target], ...] = (
+BREAKER_TRANSITIONS: tuple[Callable[[Target, int], Target], ...] = (
     _open_breaker,
     lambda target, now_ms: circuit_breakers.failed(target, now_ms, "503"),
     circuit_breakers.succeeded,
@@ -214,7 +218,7 @@ def _comparable_target(target: Target) -> Target:
 
 async def _snapshot(store: WholeNotices) -> list[Any]:
     """Return a store's observable state, without planning times, which come from its own clock."""
-    stored = await store.search(Wanted(), None, 10_000)
+    stored = await store.search(NoticeFilter(), None, 10_000)
     targets = [_comparable_target(target) for target in await store.targets()]
     return [
         [

@@ -27,7 +27,7 @@ from veltrix.ports.notification.notices import (
     Result,
 )
 
-EMPTY = dict.fromkeys(NoticeStatus, 0)
+ZERO_COUNTS = dict.fromkeys(NoticeStatus, 0)
 
 
 async def status_of(store: Notices, wanted: Notice) -> tuple[NoticeStatus, int, str]:
@@ -42,7 +42,7 @@ async def test_notices_and_position_are_recorded_together_per_partition(notices:
     assert await notices.adapter.position(0) == 0
     assert await notices.adapter.record(0, 0, 5, Planned([notice(3), notice(5)])) == []
     assert (await notices.adapter.position(0), await notices.adapter.position(1)) == (5, 0)
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 2}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 2}
     await notices.adapter.record(1, 0, 2, Planned())
     assert await notices.adapter.position(1) == 2
 
@@ -60,7 +60,7 @@ async def test_planner_with_a_stale_position_is_fenced(notices: AdapterUnderTest
     with pytest.raises(Fenced):
         await notices.adapter.record(7, 1, 2, Planned([notice(9)]))
     assert (await notices.adapter.position(0), await notices.adapter.position(7)) == (5, 0)
-    assert await notices.adapter.counts() == EMPTY
+    assert await notices.adapter.counts() == ZERO_COUNTS
     assert await notices.adapter.jobs(10) == []
 
 
@@ -68,7 +68,7 @@ async def test_only_one_concurrent_planner_advances_the_position(notices: Adapte
     moves = [notices.adapter.record(0, 0, 1, Planned([notice(1, f"person-{n}")])) for n in range(5)]
     results = await asyncio.gather(*moves, return_exceptions=True)
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 4
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 1}
 
 
 async def test_duplicate_notice_is_neither_stored_nor_retried(notices: AdapterUnderTest[Notices]):
@@ -76,7 +76,7 @@ async def test_duplicate_notice_is_neither_stored_nor_retried(notices: AdapterUn
     (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
     await notices.adapter.finish([result(claimed, NoticeStatus.ACCEPTED)])
     await plan(notices.adapter, notice(1), replace(notice(1), id="ntc_other"), notice(2))
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1, NoticeStatus.PENDING: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.ACCEPTED: 1, NoticeStatus.PENDING: 1}
     assert [lease.notice.seq for lease in await notices.adapter.claim(100, 10, LEASE_MS)] == [2]
 
 
@@ -94,7 +94,10 @@ async def test_notices_are_claimed_in_order_of_due_time(notices: AdapterUnderTes
         notice(3, created_ms=200),
     ]
     assert {lease.attempt for lease in (*first, *second)} == {1}
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.ATTEMPTING: 3}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {
+        NoticeStatus.PENDING: 1,
+        NoticeStatus.ATTEMPTING: 3,
+    }
 
 
 @pytest.mark.parametrize("kind", sorted(URGENT))
@@ -132,7 +135,7 @@ async def test_result_finishes_a_notice_or_schedules_a_retry(notices: AdapterUnd
     ended = [result(retries[0], NoticeStatus.DEAD), result(retries[1], NoticeStatus.REFUSED)]
     assert await notices.adapter.finish(ended) == 2
     assert await notices.adapter.claim(10**12, 10, LEASE_MS) == []
-    assert await notices.adapter.counts() == EMPTY | {
+    assert await notices.adapter.counts() == ZERO_COUNTS | {
         NoticeStatus.ACCEPTED: 1,
         NoticeStatus.DEAD: 1,
         NoticeStatus.REFUSED: 1,
@@ -148,7 +151,7 @@ async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(
     assert await notices.adapter.claim(100 + LEASE_MS - 1, 10, LEASE_MS) == []
     assert await notices.adapter.claim(100 + LEASE_MS, 0, LEASE_MS) == []
     assert await status_of(notices.adapter, notice(1)) == (NoticeStatus.UNKNOWN, 1, "")
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.UNKNOWN: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.UNKNOWN: 1}
     (second,) = await notices.adapter.claim(100 + LEASE_MS, 10, LEASE_MS)
     assert second.attempt == 2
     assert second.fence > first.fence
@@ -170,7 +173,7 @@ async def test_late_result_counts_if_the_notice_was_not_reclaimed(notices: Adapt
         == 0
     )
     assert await notices.adapter.finish([]) == 0
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.ACCEPTED: 1}
 
 
 async def test_a_result_given_twice_in_one_call_counts_once(notices: AdapterUnderTest[Notices]):
@@ -178,7 +181,7 @@ async def test_a_result_given_twice_in_one_call_counts_once(notices: AdapterUnde
     (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
     both = [result(claimed, NoticeStatus.ACCEPTED), result(claimed, NoticeStatus.DEAD)]
     assert await notices.adapter.finish(both) == 1
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.ACCEPTED: 1}
 
 
 async def test_erasure_suppresses_a_persons_unsent_notices(notices: AdapterUnderTest[Notices]):
@@ -216,7 +219,10 @@ async def test_erasure_can_be_repeated_without_advancing_the_position(notices: A
 async def test_erasure_suppresses_notices_of_the_same_batch(notices: AdapterUnderTest[Notices]):
     planned = Planned([notice(1), notice(2, "berta")], erased=[("evt", "anna")])
     assert await notices.adapter.record(0, 0, 2, planned) == [notice(1).id]
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {
+        NoticeStatus.PENDING: 1,
+        NoticeStatus.SUPPRESSED: 1,
+    }
 
 
 async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: AdapterUnderTest[Notices]):
@@ -234,7 +240,7 @@ async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: Ad
     assert moved == replace(job, after_arrival=20)
     await notices.adapter.advance(moved, None, [notice(7, "carla"), notice(7, "anna")])
     assert [pending.seq for pending in await notices.adapter.jobs(10)] == [8]
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 3}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 3}
 
 
 async def test_advancing_a_stale_or_finished_job_is_fenced(notices: AdapterUnderTest[Notices]):
@@ -248,7 +254,7 @@ async def test_advancing_a_stale_or_finished_job_is_fenced(notices: AdapterUnder
     await notices.adapter.advance(moved, None, [])
     with pytest.raises(Fenced):
         await notices.adapter.advance(moved, None, [notice(7)])
-    assert await notices.adapter.counts() == EMPTY
+    assert await notices.adapter.counts() == ZERO_COUNTS
 
 
 async def test_notices_of_a_registration_are_listed_oldest_first(notices: AdapterUnderTest[Notices]):
@@ -309,7 +315,7 @@ async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notice
     store = await lasting_notices.reopen()
     assert await store.position(0) == 7
     assert await store.jobs(10) == [job]
-    assert await store.counts() == EMPTY | {
+    assert await store.counts() == ZERO_COUNTS | {
         NoticeStatus.ACCEPTED: 1,
         NoticeStatus.ATTEMPTING: 1,
         NoticeStatus.PENDING: 1,
@@ -343,7 +349,10 @@ async def test_held_notices_can_be_dropped(notices: AdapterUnderTest[Notices]):
     await notices.adapter.record(1, 0, 1, Planned([replace(notice(1, "berta"), partition=1, id="ntc_other")]))
     assert await notices.adapter.hold(0, 1) == 1
     assert await notices.adapter.release(send=False) == 1
-    assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
+    assert await notices.adapter.counts() == ZERO_COUNTS | {
+        NoticeStatus.PENDING: 1,
+        NoticeStatus.SUPPRESSED: 1,
+    }
     assert await notices.adapter.release(send=True) == 0
 
 

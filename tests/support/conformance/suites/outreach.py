@@ -16,7 +16,7 @@ from tests.support.conformance.settings_examples import ENDPOINT, secret, templa
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import (
     Endpoint,
     NotificationSettingsStore,
@@ -146,7 +146,7 @@ async def test_template_versions_must_be_consecutive(
 async def test_concurrent_admin_actions_get_consecutive_numbers(
     notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    wanted = Wanted(
+    wanted = NoticeFilter(
         "org",
         ("ntc_1",),
         "evt",

@@ -25,7 +25,7 @@ from veltrix.notification.stores import NotificationStores
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
-from veltrix.ports.notification.notices import OPEN, Delivery, NoticeStatus, Planned, Wanted
+from veltrix.ports.notification.notices import OPEN, Delivery, NoticeFilter, NoticeStatus, Planned
 from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, SigningSecret
 
 KEY = b"s" * 32
@@ -100,7 +100,7 @@ class SinkPoster:
 class DeliveryScenario:
     """The stores and the sink that successive workers share."""
 
-    stage: NotificationHarness
+    harness: NotificationHarness
     store: WholeNotices
     notification_settings: MemoryNotificationSettings
     sink: Sink
@@ -133,10 +133,10 @@ class DeliveryScenario:
         notification_stores = NotificationStores(
             self.notification_settings, self.store, self.store, poster, KEY
         )
-        return self.stage.new_process(stores=notification_stores, **changes)
+        return self.harness.new_process(stores=notification_stores, **changes)
 
     async def notices(self) -> list[Delivery]:
-        return await self.store.search(Wanted(), None, 1_000)
+        return await self.store.search(NoticeFilter(), None, 1_000)
 
     async def unknown_attempts(self) -> int:
         """Count the attempts whose outcome is unknown."""
@@ -146,19 +146,19 @@ class DeliveryScenario:
     async def drain(self) -> None:
         """Run new workers until no notice is left to deliver."""
         for _ in range(60):
-            self.stage.clock.ms += LEASE_MS + 1
+            self.harness.clock.ms += LEASE_MS + 1
             await self.worker().run()
             counts = await self.store.counts()
             if not any(counts[status] for status in OPEN):
                 return
         raise AssertionError(f"still to be done: {await self.store.counts()}")
 
-    async def check(self) -> None:
+    async def assert_all_delivered(self) -> None:
         """Assert that every notice exists once and arrived, with no more duplicates than unknown attempts."""
         stored = await self.notices()
         expected = {
             (fact.seq, channel)
-            for fact in self.stage.facts
+            for fact in self.harness.facts
             if fact.fact.kind is FactKind.REGISTRATION_CONFIRMED
             for channel in ("email", "webhook")
         }
@@ -199,12 +199,12 @@ async def test_kill_between_claim_and_send_delivers_without_duplicates(
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
-    claimed = await scenario.store.claim(scenario.stage.clock.ms, 100, LEASE_MS)
+    claimed = await scenario.store.claim(scenario.harness.clock.ms, 100, LEASE_MS)
     assert len(claimed) == 6
-    scenario.store = scenario.stage.notices = await store_after_restart(deliveries)
+    scenario.store = scenario.harness.notices = await store_after_restart(deliveries)
     assert (await scenario.store.counts())[NoticeStatus.ATTEMPTING] == 6
     await scenario.drain()
-    await scenario.check()
+    await scenario.assert_all_delivered()
     assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (0, 6)
 
 
@@ -219,10 +219,10 @@ async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
     await worker.dispatcher.step()
     await scenario.sink.hanging.wait()
     await kill(worker)
-    scenario.store = scenario.stage.notices = await store_after_restart(deliveries)
+    scenario.store = scenario.harness.notices = await store_after_restart(deliveries)
     scenario.sink.dies_after = None
     await scenario.drain()
-    await scenario.check()
+    await scenario.assert_all_delivered()
     assert scenario.sink.duplicates >= 1, "an unrecorded delivery must be repeated"
 
 
@@ -233,9 +233,9 @@ async def test_kill_before_recording_responses_delivers_twice(deliveries: Adapte
     await worker.dispatcher.step()
     await await_responses(worker)
     assert len(scenario.sink.arrived) == 6
-    scenario.store = scenario.stage.notices = await store_after_restart(deliveries)
+    scenario.store = scenario.harness.notices = await store_after_restart(deliveries)
     await scenario.drain()
-    await scenario.check()
+    await scenario.assert_all_delivered()
     assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (6, 6)
 
 
@@ -260,7 +260,7 @@ async def test_lost_response_while_planning_creates_each_notice_once(
     for successor in successors:
         await successor.plan()
     await scenario.drain()
-    await scenario.check()
+    await scenario.assert_all_delivered()
     assert scenario.sink.duplicates == 0
 
 
@@ -272,15 +272,17 @@ async def test_results_of_a_worker_with_an_expired_lease_are_ignored(
     await slow.plan()
     await slow.dispatcher.step()
     await await_responses(slow)
-    scenario.stage.clock.ms += LEASE_MS + 1
+    scenario.harness.clock.ms += LEASE_MS + 1
     scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 503", code=503)] * 6
     await scenario.worker().run()
-    waiting = await scenario.store.search(Wanted(statuses=frozenset({NoticeStatus.PENDING})), None, 10)
+    waiting = await scenario.store.search(NoticeFilter(statuses=frozenset({NoticeStatus.PENDING})), None, 10)
     assert len(waiting) == 6
     await slow.dispatcher.flush()
-    assert await scenario.store.search(Wanted(), None, 10) == waiting, "results of expired claims are ignored"
+    assert await scenario.store.search(NoticeFilter(), None, 10) == waiting, (
+        "results of expired claims are ignored"
+    )
     await scenario.drain()
-    await scenario.check()
+    await scenario.assert_all_delivered()
     assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (6, 6)
 
 
@@ -295,22 +297,22 @@ async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Ad
     await scenario.sink.hanging.wait()
     await kill(worker)
     scenario.sink.dies_after = None
-    scenario.stage.clock.ms += LEASE_MS + 1
+    scenario.harness.clock.ms += LEASE_MS + 1
     await scenario.worker(hold=True).run()
-    held = await scenario.store.search(Wanted(held=True), None, 10)
+    held = await scenario.store.search(NoticeFilter(held=True), None, 10)
     assert len(held) == 6
     assert scenario.sink.duplicates == 0
     organizer = held[0].notice.organizer
-    webhooks = Wanted(channel="webhook")
+    webhooks = NoticeFilter(channel="webhook")
     await scenario.notification_settings.add_action(
-        AdminAction(AdminActionKind.RELEASE, organizer, scenario.stage.clock.ms, webhooks)
+        AdminAction(AdminActionKind.RELEASE, organizer, scenario.harness.clock.ms, webhooks)
     )
     await scenario.notification_settings.add_action(
-        AdminAction(AdminActionKind.DROP, organizer, scenario.stage.clock.ms, Wanted(channel="email"))
+        AdminAction(AdminActionKind.DROP, organizer, scenario.harness.clock.ms, NoticeFilter(channel="email"))
     )
     progress = await scenario.store.progress()
     for action in await scenario.notification_settings.actions(0, 5):
-        progress = await scenario.store.carry_out(action, progress, scenario.stage.clock.ms)
+        progress = await scenario.store.carry_out(action, progress, scenario.harness.clock.ms)
     await scenario.worker(hold=True).run()
     counts = await scenario.store.counts()
     assert (counts[NoticeStatus.ACCEPTED], counts[NoticeStatus.SUPPRESSED]) == (3, 3)
@@ -324,20 +326,20 @@ async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(
     worker = scenario.worker()
     await worker.plan()
     for _ in range(300):
-        scenario.stage.clock.ms += 3_600_000
+        scenario.harness.clock.ms += 3_600_000
         await worker.dispatch()
         counts = await scenario.store.counts()
         if counts[NoticeStatus.DEAD] == 6:
             break
-    dead = await scenario.store.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 10)
+    dead = await scenario.store.search(NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})), None, 10)
     attempts_max = {"email": limits.MAIL_ATTEMPTS_MAX, "webhook": limits.WEBHOOK_ATTEMPTS_MAX}
     assert {(delivery.notice.channel, delivery.attempts) for delivery in dead} == set(attempts_max.items())
     scenario.sink.answers = []
     scenario.sink.arrived.clear()
     action = AdminAction(
-        AdminActionKind.REPLAY, dead[0].notice.organizer, scenario.stage.clock.ms, Wanted(), seq=1
+        AdminActionKind.REPLAY, dead[0].notice.organizer, scenario.harness.clock.ms, NoticeFilter(), seq=1
     )
-    await scenario.store.carry_out(action, await scenario.store.progress(), scenario.stage.clock.ms)
-    scenario.stage.clock.ms += 3_600_000
+    await scenario.store.carry_out(action, await scenario.store.progress(), scenario.harness.clock.ms)
+    scenario.harness.clock.ms += 3_600_000
     await scenario.worker().run()
-    await scenario.check()
+    await scenario.assert_all_delivered()

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
 from tests.support.conformance.batches import gateway, rows
-from tests.support.domain.partition import category, dummy_payload, event_spec, with_capacity
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, with_capacity
 from veltrix.domain.commands import Cancel, ChangeEvent, CreateEvent, ErasePerson, OpenEvent, Transfer
 from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
@@ -26,7 +26,7 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Adapter
     owner = await gateway(ledger.adapter)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=2), PoolSpec("extra", capacity=5)),
-        categories=(category("std"), category("more", "main", "extra")),
+        categories=(make_ticket_type("std"), make_ticket_type("more", "main", "extra")),
         waitlist=Waitlist(5),
         access_codes=(AccessCode("h", "press"),),
     )

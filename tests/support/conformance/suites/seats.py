@@ -20,7 +20,7 @@ from veltrix.domain.state import Needs
 from veltrix.ports.errors import Fenced, Rejected
 
 
-async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
+async def _create_theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
     """Create an event with two rows of two seats. Return the ledger's writer and the event's id."""
     owner = await gateway(ledger)
     await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
@@ -28,7 +28,7 @@ async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
 
 
 async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: AdapterUnderTest[WholeLedger]):
-    owner, event = await _theatre(ledger.adapter)
+    owner, event = await _create_theatre(ledger.adapter)
     first = await register_with_addons(owner, event, tickets=2)
     await owner.decide(owner.envelope(ChangeSeats(first.id, (1, 2), ("/A/2", "/A/1")), event))
     assert await ledger.adapter.taken_seats(event) == {"/A/1": 2, "/A/2": 1}
@@ -42,7 +42,7 @@ async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: AdapterUnde
 
 async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
     """Fencing is checked first, so a stale batch raises `Fenced` instead."""
-    owner, event = await _theatre(ledger.adapter)
+    owner, event = await _create_theatre(ledger.adapter)
     first = await register_with_addons(owner, event)
     before = await rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event), owner.register(event))

@@ -14,7 +14,7 @@ from string import Template
 
 from tests.support.browser import Browser, browser
 from tests.support.filling.pictures.data import ORGANIZER, SALE_START, fill
-from tests.support.filling.pictures.scenes import BYTES_MAX, FOLDER, PHONE, SCENES, Follow, Scene, Step
+from tests.support.filling.pictures.scenes import BYTES_MAX, FOLDER, PHONE_WIDTH, SCENES, Follow, Scene, Step
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.served import FULL_SCOPES, URL, config_of, moved_clock, new_key, served, spooled
 from tests.support.notification.mail_server import MailServer, serving
@@ -35,7 +35,7 @@ host = "127.0.0.1"
 port = {port}
 security = "none"
 """
-AREA = """((selector) => {
+BOUNDING_BOX_JS = """((selector) => {
   const boxes = [...document.querySelectorAll(selector)]
     .flatMap((part) => (part.matches("main") ? [...part.children] : part))
     .map((part) => part.getBoundingClientRect())
@@ -70,18 +70,18 @@ async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
     await tab.until("document.readyState === 'complete' && !document.querySelector('[aria-busy]')")
 
 
-async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> bytes:
+async def take_screenshot(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> bytes:
     """Return the scene's screenshot in the best quality that fits into `BYTES_MAX`."""
-    is_phone = scene.width == PHONE
+    is_phone = scene.width == PHONE_WIDTH
     await tab.emulate(
         width=scene.width, height=scene.height_max if is_phone else 1200, dark=False, language="en"
     )
     await tab.open(url + Template(scene.path).substitute(names))
     for step in scene.steps:
         await perform(tab, step, names)
-    await tab.until(f"{AREA}({json.dumps(scene.part)}).height > 0")
+    await tab.until(f"{BOUNDING_BOX_JS}({json.dumps(scene.part)}).height > 0")
     await tab.run("document.activeElement.blur()")
-    area = await tab.run(f"{AREA}({json.dumps(scene.part)})")
+    area = await tab.run(f"{BOUNDING_BOX_JS}({json.dumps(scene.part)})")
     area |= {"height": min(area["height"], scene.height_max), "scale": 1.5 if is_phone else 1}
     for quality in QUALITIES:
         picture = await tab.picture(area, quality)
@@ -106,7 +106,9 @@ async def main(directory: Path, chosen: list[str]) -> None:
                     await tab.open(url + names["sign_in"])
                     await tab.leave("document.querySelector('main form').requestSubmit()")
                     for name in chosen:
-                        (FOLDER / f"{name}.webp").write_bytes(await take(tab, url, SCENES[name], names))
+                        (FOLDER / f"{name}.webp").write_bytes(
+                            await take_screenshot(tab, url, SCENES[name], names)
+                        )
                     await tab.open("about:blank")  # ends the streams of the pages
 
 

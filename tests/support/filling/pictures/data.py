@@ -13,9 +13,9 @@ ORGANIZER = "acme"
 SALE_START = datetime(2031, 5, 2, 8, tzinfo=UTC)
 ORDERS_BY_DAY = (9, 12, 7, 5, 3, 4, 6, 5, 2, 3, 5, 4, 3, 4, 7, 4, 3, 5, 8, 10, 13)
 DAY_S = 86_400
-NAMES = ("Ada", "Ben", "Cleo", "Dario", "Emma", "Finn", "Greta", "Hugo", "Ines", "Jonas", "Kira", "Leo")
-FAMILIES = ("Adler", "Berg", "Costa", "Diaz", "Ernst", "Fuchs", "Graf", "Hahn", "Ivens", "Jansen", "Kern")
-EUROS = {"regular": 24, "reduced": 12, "child": 0}
+FIRST_NAMES = ("Ada", "Ben", "Cleo", "Dario", "Emma", "Finn", "Greta", "Hugo", "Ines", "Jonas", "Kira", "Leo")
+SURNAMES = ("Adler", "Berg", "Costa", "Diaz", "Ernst", "Fuchs", "Graf", "Hahn", "Ivens", "Jansen", "Kern")
+PRICES_EUR = {"regular": 24, "reduced": 12, "child": 0}
 TRANSFER = {"account_holder": "Riverside Culture", "iban": "DE89 3704 0044 0532 0130 00", "days": 14}
 SELLER = {"street": "Riverside Park 1", "postal_code": "20457", "city": "Hamburg", "country": "DE"}
 FOODS = {"vegetarian": "Vegetarian", "fish": "Fish", "none": "Nothing, thanks"}
@@ -63,9 +63,9 @@ async def _concert(platform: RemotePlatform) -> dict[str, str]:
     """Create a concert with three weeks of sales, pending refunds and unmatched payments."""
     api = partial(platform.api, ORGANIZER)
     tickets = (
-        _ticket("regular", "Regular", EUROS["regular"]),
-        _ticket("reduced", "Students", EUROS["reduced"]),
-        _ticket("child", "Children", EUROS["child"]),
+        _ticket("regular", "Regular", PRICES_EUR["regular"]),
+        _ticket("reduced", "Students", PRICES_EUR["reduced"]),
+        _ticket("child", "Children", PRICES_EUR["child"]),
         _ticket("boat", "Boat trip", 9) | {"pools": ["boat"], "addon_to": []},
     )
     food = {"key": "food", "label": "What would you like to eat?", "kind": "choice", "scope": "seat"}
@@ -105,18 +105,23 @@ async def _concert(platform: RemotePlatform) -> dict[str, str]:
 
 async def _order(platform: RemotePlatform, event: str, number: int) -> dict[str, Any]:
     """Place an order for one to four people. From number 70 on, every fifth order stays unpaid."""
-    name = f"{NAMES[number % len(NAMES)]} {FAMILIES[number % len(FAMILIES)]}"
+    name = f"{FIRST_NAMES[number % len(FIRST_NAMES)]} {SURNAMES[number % len(SURNAMES)]}"
     group = ("regular", "regular", "reduced", "child")[: 1 + number % 4]
     seats: list[dict[str, Any]] = [
         {"category": category, "answers": {"food": list(FOODS)[(number + index) % 7 % len(FOODS)]}}
         for index, category in enumerate(group)
     ]
     for index, seat in enumerate(seats[1:], start=1):
-        seat["attendee"] = {"name": f"{NAMES[(number + 5 * index) % len(NAMES)]} {name.split()[1]}"}
+        seat["attendee"] = {
+            "name": f"{FIRST_NAMES[(number + 5 * index) % len(FIRST_NAMES)]} {name.split()[1]}"
+        }
     contact = {"name": name, "email": _address(name), "locale": "en"}
     order = await platform.guest(event, name, *seats, contact=contact, payment="transfer")
     if number < 70 or number % 5:
-        payment = {"amount_minor": sum(EUROS[category] for category in group) * 100, "source": "transfer"}
+        payment = {
+            "amount_minor": sum(PRICES_EUR[category] for category in group) * 100,
+            "source": "transfer",
+        }
         await platform.act(order["id"], "payments", payment, who=ORGANIZER)
     return order | {"name": name}
 

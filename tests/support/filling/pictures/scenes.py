@@ -10,7 +10,7 @@ from tests.support.paths import ROOT
 
 FOLDER = ROOT / "docs" / "pictures"
 BYTES_MAX = 50_000
-PHONE = 390
+PHONE_WIDTH = 390
 DIALOG = "dialog[open]"
 WITH_HEADER = "header.top, main"
 WITH_TABS = "header.top .heading, main"
@@ -97,7 +97,7 @@ MAIL_ACCOUNT = {"Sender address": "tickets@example.org", "SMTP server": "smtp.ex
 
 SCENES = {
     "console": Scene("$concert", part=WITH_HEADER, width=1200, height_max=844),
-    "event": Scene("/e/acme/river-night", part="html", width=PHONE, height_max=844),
+    "event": Scene("/e/acme/river-night", part="html", width=PHONE_WIDTH, height_max=844),
     "new-event": Scene("/console/events/new", ({"Paid": " "}, NEW_EVENT), "main", height_max=940),
     "checklist": Scene("$draft"),
     "tickets": Scene("$concert/tickets"),
@@ -129,6 +129,10 @@ SCENES = {
     "schedule": Scene(NEW_OF_KIND + "appointments", (APPOINTMENTS, CREATE, Follow("Schedule"))),
     "seats": Scene(NEW_OF_KIND + "performances", (PERFORMANCES, CREATE, Follow("Seats"))),
     "door": Scene(
-        "$door", ({"Your name": "Ben"}, "Start", {"Ticket code or name": "$ticket\n"}), ".result", PHONE, 844
+        "$door",
+        ({"Your name": "Ben"}, "Start", {"Ticket code or name": "$ticket\n"}),
+        ".result",
+        PHONE_WIDTH,
+        844,
     ),
 }

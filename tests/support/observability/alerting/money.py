@@ -17,22 +17,22 @@ from tests.support.observability.alerting.cases import (
     step_change,
 )
 
-FIRST, SECOND = process_labels("registration"), process_labels("registration", 2)
-REQUESTS_OK = f'veltrix_provider_requests_total{{{FIRST}, provider="stripe", outcome="ok"}}'
-REQUESTS_FAILED = f'veltrix_provider_requests_total{{{FIRST}, provider="stripe", outcome="failed"}}'
-REFUNDS_FAILED = f"veltrix_refunds_failed_total{{{FIRST}}}"
+FIRST_PROCESS, SECOND_PROCESS = process_labels("registration"), process_labels("registration", 2)
+REQUESTS_OK = f'veltrix_provider_requests_total{{{FIRST_PROCESS}, provider="stripe", outcome="ok"}}'
+REQUESTS_FAILED = f'veltrix_provider_requests_total{{{FIRST_PROCESS}, provider="stripe", outcome="failed"}}'
+REFUNDS_FAILED = f"veltrix_refunds_failed_total{{{FIRST_PROCESS}}}"
 
 
-def unresolved(age: str, process: str = FIRST) -> str:
+def unresolved(age: str, process: str = FIRST_PROCESS) -> str:
     return f'veltrix_refunds_unresolved{{{process}, age="{age}"}}'
 
 
-def oldest_due(kind: str, process: str = FIRST) -> str:
+def oldest_due(kind: str, process: str = FIRST_PROCESS) -> str:
     return f'veltrix_oldest_due_seconds{{{process}, kind="{kind}"}}'
 
 
 def webhooks(outcome: str) -> str:
-    return f'veltrix_provider_webhooks_total{{{FIRST}, outcome="{outcome}"}}'
+    return f'veltrix_provider_webhooks_total{{{FIRST_PROCESS}, outcome="{outcome}"}}'
 
 
 CASES = [
@@ -53,14 +53,14 @@ CASES = [
     Case(
         "two processes see the same payment",
         "VeltrixWorkStalled",
-        {oldest_due("payment", process): "0x240 15+15x100" for process in (FIRST, SECOND)},
+        {oldest_due("payment", process): "0x240 15+15x100" for process in (FIRST_PROCESS, SECOND_PROCESS)},
         "63m",
         [ExpectedAlert(WARNING | {"kind": "payment"}, "The oldest due payment has waited for 3m 0s.")],
     ),
     Case(
         "a backlog is not counted once for each process",
         "VeltrixWorkStalled",
-        {oldest_due("job", process): flat(100) for process in (FIRST, SECOND)},
+        {oldest_due("job", process): flat(100) for process in (FIRST_PROCESS, SECOND_PROCESS)},
         "60m",
     ),
     Case(
@@ -81,7 +81,7 @@ CASES = [
         "only two refunds fail, as for closed cards",
         "VeltrixRefundsFail",
         {REFUNDS_FAILED: step_change(0, 2)}
-        | {unresolved("hour", process): step_change(0, 2) for process in (FIRST, SECOND)},
+        | {unresolved("hour", process): step_change(0, 2) for process in (FIRST_PROCESS, SECOND_PROCESS)},
         "61m",
     ),
     Case(
@@ -103,21 +103,21 @@ CASES = [
     Case(
         "one registration does not add up",
         "VeltrixJournalUnbalanced",
-        {f'veltrix_journal_checks_total{{{FIRST}, outcome="unbalanced"}}': step_change(0, 1)},
+        {f'veltrix_journal_checks_total{{{FIRST_PROCESS}, outcome="unbalanced"}}': step_change(0, 1)},
         "61m",
         [ExpectedAlert(CRITICAL, "1 checks of a registration failed within the hour.")],
     ),
     Case(
         "no rows are stored for five minutes",
         "VeltrixJournalLag",
-        {f"veltrix_journal_lag_seconds{{{FIRST}}}": "0x240 15+15x100"},
+        {f"veltrix_journal_lag_seconds{{{FIRST_PROCESS}}}": "0x240 15+15x100"},
         "65m",
         [ExpectedAlert(WARNING, "The stored journal has been behind for 5m 0s.")],
     ),
     Case(
         "the journal lags briefly during a traffic peak",
         "VeltrixJournalLag",
-        {f"veltrix_journal_lag_seconds{{{FIRST}}}": "0x240 15+15x11 0x100"},
+        {f"veltrix_journal_lag_seconds{{{FIRST_PROCESS}}}": "0x240 15+15x11 0x100"},
         "63m",
     ),
 ]

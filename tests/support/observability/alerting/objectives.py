@@ -14,7 +14,7 @@ from tests.support.observability.alerting.cases import Case, ExpectedAlert, proc
 _REQUESTS = (
     f'veltrix_http_requests_total{{{process_labels("registration")}, route="/r", method="POST", status="%s"}}'
 )
-GOOD, BAD = _REQUESTS % "2xx", _REQUESTS % "5xx"
+REQUESTS_2XX, REQUESTS_5XX = _REQUESTS % "2xx", _REQUESTS % "5xx"
 _PAGES = f'veltrix_pages_total{{{process_labels("registration")}, outcome="%s"}}'
 _DECIDED = f"veltrix_decision_seconds_%s{{{process_labels('processing')}%s}}"
 _DELIVERED = f"veltrix_notice_delivery_seconds_%s{{{process_labels('notification')}%s}}"
@@ -32,7 +32,7 @@ def burn_alerts(objective: str, failed: str, windows: dict[str, tuple[str, str, 
     ]
 
 
-_TENFOLD = {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}
+_TENFOLD_BURN_WINDOWS = {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}
 _5XX = "requests were answered with 5xx"
 
 
@@ -49,7 +49,7 @@ CASES = [
         "VeltrixPagesBudgetBurns",
         {_PAGES % "served": "0+999x100", _PAGES % "failed": "0+1x100"},
         "40m",
-        burn_alerts("pages", "visitors got error pages", _TENFOLD),
+        burn_alerts("pages", "visitors got error pages", _TENFOLD_BURN_WINDOWS),
     ),
     case(
         "a waiting page is no error page",
@@ -62,7 +62,7 @@ CASES = [
         "VeltrixWaitingBudgetBurns",
         {_PAGES % "served": "0+990x100", _PAGES % "waiting": "0+10x100"},
         "40m",
-        burn_alerts("waiting", "visitors got waiting pages", _TENFOLD),
+        burn_alerts("waiting", "visitors got waiting pages", _TENFOLD_BURN_WINDOWS),
     ),
     case(
         "one page in two thousand may wait",
@@ -73,34 +73,34 @@ CASES = [
     case(
         "more than one failure in a hundred for minutes, after quiet hours, is critical in the 1 h window",
         "VeltrixAcceptedBudgetBurns",
-        {GOOD: "0+600x300", BAD: "0x239 0+8x60"},
+        {REQUESTS_2XX: "0+600x300", REQUESTS_5XX: "0x239 0+8x60"},
         "4h13m",
         burn_alerts("accepted", _5XX, {"1h": ("5m", "critical", "24.0")}),
     ),
     case(
         "a sustained moderate failure rate is critical in the 6 h window",
         "VeltrixAcceptedBudgetBurns",
-        {GOOD: "0+600x100", BAD: "0+0.6x100"},
+        {REQUESTS_2XX: "0+600x100", REQUESTS_5XX: "0+0.6x100"},
         "40m",
         burn_alerts("accepted", _5XX, {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}),
     ),
     case(
         "a slow burn is only a warning",
         "VeltrixAcceptedBudgetBurns",
-        {GOOD: "0+600x200", BAD: "0+0.12x200"},
+        {REQUESTS_2XX: "0+600x200", REQUESTS_5XX: "0+0.12x200"},
         "3h",
         burn_alerts("accepted", _5XX, {"3d": ("6h", "warning", "2.0")}),
     ),
     case(
         "one failure in a quiet night fires no alert",
         "VeltrixAcceptedBudgetBurns",
-        {GOOD: "0x30 1x30 2x30 3x60", BAD: "0x60 1x90"},
+        {REQUESTS_2XX: "0x30 1x30 2x30 3x60", REQUESTS_5XX: "0x60 1x90"},
         "1h10m",
     ),
     case(
         "the critical alert clears when failures stop, and a warning remains",
         "VeltrixAcceptedBudgetBurns",
-        {GOOD: "0+600x320", BAD: "0x239 0+30x10 300x80"},
+        {REQUESTS_2XX: "0+600x320", REQUESTS_5XX: "0x239 0+30x10 300x80"},
         "4h55m",
         burn_alerts("accepted", _5XX, {"1d": ("2h", "warning", "17.0")}),
     ),

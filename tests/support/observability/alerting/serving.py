@@ -23,7 +23,7 @@ from tests.support.observability.alerting.cases import (
 REGISTRATION, PROCESSING, TICKER, NOTIFICATION = (
     process_labels(service) for service in ("registration", "processing", "ticker", "notification")
 )
-ZERO = {"partition": "0"}
+PARTITION_0 = {"partition": "0"}
 
 
 def process(service: str) -> dict[str, str]:
@@ -199,14 +199,14 @@ DECIDING = [
         "VeltrixLag",
         {f'veltrix_undecided_commands{{{PROCESSING}, partition="0"}}': flat(6_000)},
         "5m",
-        [ExpectedAlert(WARNING | ZERO, "Partition 0 is 6000 commands behind.")],
+        [ExpectedAlert(WARNING | PARTITION_0, "Partition 0 is 6000 commands behind.")],
     ),
     Case(
         "the registration service estimates 7,000 waiting commands for a partition without an owner",
         "VeltrixLag",
         {f'veltrix_undecided_estimate{{{REGISTRATION}, partition="0"}}': flat(7_000)},
         "5m",
-        [ExpectedAlert(WARNING | ZERO, "Partition 0 is 7000 commands behind.")],
+        [ExpectedAlert(WARNING | PARTITION_0, "Partition 0 is 7000 commands behind.")],
         without=[f'veltrix_undecided_commands{{{PROCESSING}, partition="0"}}'],
     ),
     Case(
@@ -222,7 +222,7 @@ DECIDING = [
         "5m",
         [
             ExpectedAlert(
-                CRITICAL | ZERO,
+                CRITICAL | PARTITION_0,
                 "The oldest undecided command of partition 0 has waited for 20s.",
             )
         ],
@@ -234,7 +234,7 @@ DECIDING = [
         "52m",
         [
             ExpectedAlert(
-                CRITICAL | ZERO,
+                CRITICAL | PARTITION_0,
                 "The oldest undecided command of partition 0 has waited for 1m 45s.",
             )
         ],
@@ -301,7 +301,7 @@ DECIDING = [
         "VeltrixFactsUnpublished",
         {f'veltrix_facts_unpublished{{{PROCESSING}, partition="0"}}': flat(4_000)},
         "5m",
-        [ExpectedAlert(WARNING | ZERO, "4000 facts of partition 0 wait.")],
+        [ExpectedAlert(WARNING | PARTITION_0, "4000 facts of partition 0 wait.")],
     ),
     Case(
         "the ticker hangs",
@@ -369,7 +369,7 @@ NOTICES = [
         "VeltrixNoticesUnplanned",
         {f'veltrix_facts_unplanned{{{NOTIFICATION}, partition="0"}}': flat(3_000)},
         "10m",
-        [ExpectedAlert(WARNING | ZERO, "3000 facts of partition 0 wait for notification.")],
+        [ExpectedAlert(WARNING | PARTITION_0, "3000 facts of partition 0 wait for notification.")],
     ),
     Case(
         "a third is refused",

@@ -3,10 +3,10 @@
 Empty the list after a release.
 """
 
-from tests.support.released.stored import Corrected
+from tests.support.released.stored import ExpectedChange
 
 INTENDED = [
-    Corrected(
+    ExpectedChange(
         "Rules 13 decide unless the operator pins 12.", field=r".*\.rules_version", before=12, today=13
     ),
 ]

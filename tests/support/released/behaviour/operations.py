@@ -11,7 +11,7 @@ import re
 from tests.support.released.behaviour import shop
 from tests.support.released.behaviour.site import ORGANIZER, Site
 
-LEFT_OUT = {"/v1/measurement": "starts a load test", "/v1/events/{event}/plan": "depends on the machine"}
+SKIPPED_PATHS = {"/v1/measurement": "starts a load test", "/v1/events/{event}/plan": "depends on the machine"}
 
 
 def prepare(site: Site) -> None:
@@ -36,7 +36,7 @@ def prepare(site: Site) -> None:
         (method.upper(), path, "requestBody" in operation)
         for path, methods in site.api("GET", "/openapi.json")["paths"].items()
         for method, operation in methods.items()
-        if path not in LEFT_OUT
+        if path not in SKIPPED_PATHS
     ]
 
 

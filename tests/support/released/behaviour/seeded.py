@@ -16,7 +16,7 @@ from tests.support.released.behaviour.site import Site
 STEPS = 12
 NAMES = ("Ada", "Bob", "Cleo", "Dan", "Eve", "Finn")
 BASKETS = (("std",), ("std", "std"), ("vip", "std"), ("free",))
-KINDS: dict[str, shop.Json] = {
+EVENT_OVERRIDES_BY_KIND: dict[str, shop.Json] = {
     "online": {"payment": shop.PAYMENT | {"online": {"minutes": 600}}},
     "waitlist": {
         "pools": [{"key": "room", "capacity": 4}, {"key": "kitchen", "capacity": 1}],
@@ -31,7 +31,7 @@ KINDS: dict[str, shop.Json] = {
 
 def parts_of(seed: int) -> list[Callable[[Site], None]]:
     """Return the parts of a story. About half of the stories have two parts, with an upgrade in between."""
-    kind = list(KINDS)[seed % len(KINDS)]
+    kind = list(EVENT_OVERRIDES_BY_KIND)[seed % len(EVENT_OVERRIDES_BY_KIND)]
 
     def begin(site: Site) -> None:
         site.memory.notes["sale"] = sale = Sale(Random(seed), kind)
@@ -46,7 +46,9 @@ def parts_of(seed: int) -> list[Callable[[Site], None]]:
         begin(site)
         end(site)
 
-    has_update = (seed + seed // len(KINDS)) % 2 and kind != "online"  # the provider's state is not saved
+    has_update = (
+        seed + seed // len(EVENT_OVERRIDES_BY_KIND)
+    ) % 2 and kind != "online"  # the provider's state is not saved
     return [begin, end] if has_update else [whole]
 
 
@@ -64,7 +66,7 @@ class Sale:
         if self.kind == "online":
             site.api("PUT", "/v1/payment-account", site.provider.account)
         terms = self.random.choice([[], [{"hours": 24, "percent": 50}], [{"hours": 24, "percent": 100}]])
-        self.event = shop.open_event(site, refund_steps=terms, **KINDS[self.kind])
+        self.event = shop.open_event(site, refund_steps=terms, **EVENT_OVERRIDES_BY_KIND[self.kind])
         if self.kind == "series":
             body = {"event": self.event.rpartition("/")[2], "rule": "FREQ=WEEKLY;COUNT=3", "open": True}
             series = site.api("POST", "/v1/series", body | {"changeable_until": 2})["id"]

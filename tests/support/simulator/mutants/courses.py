@@ -5,7 +5,7 @@ tickets.
 invariant it breaks, a pattern for the expected error, and `Patch(module, old text, new text)` items.
 """
 
-from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
+from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
 _ADMISSION = "veltrix.domain.rules.admission"
 _APPLICATIONS = "veltrix.domain.rules.applications"
@@ -41,7 +41,7 @@ MUTANTS = (
             "needs_approval_for(body.categories)",
             "needs_approval_for(body.categories[:1])",
         ),
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     _mutant(
         "an approval passes the waitlist",
@@ -52,7 +52,7 @@ MUTANTS = (
             "    if can_seat(event, event.need_of(",
             "    if waitlist_promotion.has_room(event.free_seats(), event.need_of(",
         ),
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     _mutant(
         "an application declined twice",
@@ -63,7 +63,7 @@ MUTANTS = (
             "if registration.status is not RegistrationStatus.APPLIED and not is_revived:",
             "if registration.status not in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):",
         ),
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     _mutant(
         "a declined applicant not told",
@@ -105,10 +105,10 @@ MUTANTS = (
         Patch(_DAY_REFUNDS, "[day for day in bought if not has_day_refund(registration, day)]", "bought"),
         Patch(
             "veltrix.organizers.bulk.day_operations",
-            "        await self._system_commands.submit_all(entry, commands)\n",
+            "        await self._system_commands.submit_all(cached_event, commands)\n",
             "        submit = self._system_commands.submit_named\n"
             "        for command in commands:\n"
-            "            await submit(entry, command, context.id, str(command))\n",
+            "            await submit(cached_event, command, context.id, str(command))\n",
         ),
     ),
     _mutant(
@@ -117,7 +117,7 @@ MUTANTS = (
         "was not bought before",
         Patch(_DAY_REFUNDS, " and bought_ms(registration) <= day.refund.before_ms", ""),
         Patch(_DAY_REFUNDS, "keys is UNSET or day.key in keys", "True"),
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     _mutant(
         "no refund of a day on the waitlist",
@@ -197,6 +197,6 @@ MUTANTS = (
         "unpaid tickets",
         Patch(_ADMISSION, "if spec.unpaid_limit is None or added_tickets <= 0:", "if True:"),
         Patch(_ADMISSION, "or unpaid + added_tickets <= spec.seats_per_registration", "or True"),
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
 )

@@ -99,7 +99,7 @@ MUTANTS = (
         "the provider has -",
         Patch(
             "veltrix.payments.online.refund_takeover",
-            "        for remote in listed:\n",
+            "        for remote in provider_refunds:\n",
             "        for remote in ():\n",
         ),
     ),
@@ -110,7 +110,7 @@ MUTANTS = (
         r"the provider has \+",
         Patch(
             "veltrix.payments.online.takeover",
-            "await self._take_over_unknown(organizer, account, listed, is_late=value.is_complete)",
+            "await self._take_over_unknown(organizer, account, provider_payment, is_late=value.is_complete)",
             "pass",
         ),
     ),

@@ -40,7 +40,7 @@ MUTANTS = (
         "the last entry left out",
         _ONCE,
         "the draw left out",
-        Patch(_ENTRIES, "range(1, len(order) + 1)", "range(1, len(order))"),
+        Patch(_ENTRIES, "range(1, len(ranking) + 1)", "range(1, len(ranking))"),
     ),
     _mutant(
         "an order that depends on the time of entry",

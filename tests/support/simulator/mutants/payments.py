@@ -6,7 +6,7 @@ A mutant has a name, the invariant it breaks, source patches, and a pattern for 
 (`complaint`). `features` selects the simulated workload.
 """
 
-from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
+from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
 _PAYMENTS = "veltrix.payments.online.lifecycle"
 
@@ -24,7 +24,7 @@ MUTANTS = (
         ),
         features=("online",),
         complaint="was paid for .* which is|had no tickets, and is kept",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "an open payment taken for a paid one",
@@ -56,7 +56,7 @@ MUTANTS = (
         ),
         features=("online",),
         complaint="for tickets given back, and is kept",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "nothing comes back for a ticket",

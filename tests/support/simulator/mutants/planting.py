@@ -16,7 +16,7 @@ from importlib.abc import MetaPathFinder
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 
-CALM = ("duplicate",)
+HARMLESS_FAULTS = ("duplicate",)
 """A harmless set of faults. Bugs in the rules need many decisions, which other faults prevent."""
 
 

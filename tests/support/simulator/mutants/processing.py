@@ -6,7 +6,7 @@ source patches, and a pattern for the expected error (`complaint`). An `equivale
 stated reason, and must pass.
 """
 
-from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
+from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
 _PROCESSOR = "veltrix.processing.processor"
 _RELAY = "veltrix.processing.relay"
@@ -195,7 +195,7 @@ MUTANTS = (
         ),
         rare=True,
         complaint="no continuation follows",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "a correction's key is taken for abandoned",
@@ -205,7 +205,7 @@ MUTANTS = (
             # The race that refuses a correction is rare, so each one loses it.
             Patch(
                 "veltrix.invoices.reconciler",
-                '{versions}", bill.registration.version',
+                '{versions}",\n            bill.registration.version',
                 '{versions}", bill.registration.version + 1',
             ),
         ),

@@ -4,7 +4,7 @@ The simulator must detect each one. A mutant has a name, the invariant it breaks
 pattern for the expected error (`complaint`). "Key" means the request's idempotency key.
 """
 
-from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
+from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
 _GATEWAY = "veltrix.commands.gateway"
 _ERASURES = "veltrix.organizers.privacy.erasures"
@@ -126,7 +126,7 @@ MUTANTS = (
         (Patch(_PAYLOADS, "guest.box, guest.person", "envelope.box, guest.person"),),
         features=("guests",),
         complaint="was not erased",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "a guest's own data stays readable after their erasure",
@@ -140,6 +140,6 @@ MUTANTS = (
         ),
         features=("guests",),
         complaint="was erased and can be read",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
 )

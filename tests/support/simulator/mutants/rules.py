@@ -5,7 +5,7 @@ bugs. A mutant has a name, the invariant it breaks, source patches, and a patter
 (`complaint`). See `Mutant` for the other options.
 """
 
-from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
+from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
 
 _DECIDER = "veltrix.domain.decider"
 _STATE = "veltrix.domain.state"
@@ -36,7 +36,13 @@ MUTANTS = (
     Mutant(
         "another body under a used key taken for the same",
         "a used key is good for the same request and for no other",
-        (Patch(_DECIDER, "    same = before.fingerprint == envelope.fingerprint\n", "    same = True\n"),),
+        (
+            Patch(
+                _DECIDER,
+                "    is_same_request = before.fingerprint == envelope.fingerprint\n",
+                "    is_same_request = True\n",
+            ),
+        ),
         complaint="duplicate, which its body is not",
     ),
     Mutant(
@@ -76,7 +82,7 @@ MUTANTS = (
             ),
         ),
         complaint="only waitlisted registrations are promoted",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "hold expiry against confirm",
@@ -183,7 +189,7 @@ MUTANTS = (
         (Patch(_DECIDER, "        FactKind.REGISTRATION_MOVED,\n", ""),),
         features=("holders",),
         complaint="waits for .* although that is free",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "who handed a registration on still decides",
@@ -238,7 +244,7 @@ MUTANTS = (
         ),
         features=("conference",),
         complaint="and the giver gave|its giver has it",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "a code is used by more people than it is for",
@@ -251,7 +257,7 @@ MUTANTS = (
         ),
         features=("conference",),
         complaint="code .* was used",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "people confirm tickets that they have not paid",
@@ -265,7 +271,7 @@ MUTANTS = (
         ),
         features=("conference",),
         complaint="is confirmed for",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "tickets are confirmed before they are paid",
@@ -319,7 +325,7 @@ MUTANTS = (
         ),
         features=("conference",),
         complaint="was passed on, and its giver has it",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "the clock takes a seat that is almost paid",
@@ -329,7 +335,7 @@ MUTANTS = (
         rare=True,
         features=("conference",),
         complaint="the seat is lost",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "invoice numbers go back",
@@ -343,7 +349,7 @@ MUTANTS = (
         ),
         features=("invoices",),
         complaint="invoice .* follows",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
     Mutant(
         "money that goes back is a sale",
@@ -359,6 +365,6 @@ MUTANTS = (
         ),
         features=("invoices",),
         complaint="is charged for cancelled seats|are on a new invoice",
-        faults=CALM,
+        faults=HARMLESS_FAULTS,
     ),
 )

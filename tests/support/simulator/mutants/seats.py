@@ -42,7 +42,11 @@ MUTANTS = (
         "every change reseats the party",
         "spots change only on request",
         "unasked",
-        Patch("veltrix.domain.rules.seats.assigning", "elif old and old.spot", "elif False and old.spot"),
+        Patch(
+            "veltrix.domain.rules.seats.assigning",
+            "elif previous and previous.spot",
+            "elif False and previous.spot",
+        ),
     ),
     _mutant(
         "wishes are ignored",

@@ -23,7 +23,7 @@ from tests.support.webhook.scenes import (
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import OnUnknown
 
 pytestmark = pytest.mark.timeout(300)  # a long timeout also schedules this slow file early
@@ -81,7 +81,9 @@ async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores
         assert (target.state, target.why) == (TargetState.DISABLED, "answered 410")
         receiver.behaviour = behaviours.accept
         await harness.action(AdminActionKind.ENABLE, target=endpoint.id)
-        await harness.action(AdminActionKind.REPLAY, wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})))
+        await harness.action(
+            AdminActionKind.REPLAY, wanted=NoticeFilter(statuses=frozenset({NoticeStatus.DEAD}))
+        )
 
         async def delivered():
             deliveries = await harness.webhooks()
@@ -95,23 +97,23 @@ async def test_status_410_disables_the_endpoint_until_it_is_enabled_again(stores
 async def test_hold_policy_retries_an_unknown_attempt_only_after_release(stores):
     async with fake_clock_receiver(behaviours.reset) as receiver, delivering(*stores) as harness:
         await harness.endpoint(receiver.url, on_unknown=OnUnknown.HOLD, kinds=frozenset({"event.created"}))
-        await harness.stage.event()
-        await harness.stage.publish()
+        await harness.fact_source.event()
+        await harness.fact_source.publish()
 
         async def is_held():
             deliveries = await harness.webhooks()
             return bool(deliveries) and deliveries[0].held
 
         await harness.until(is_held)
-        later_ms = harness.stage.clock.ms + 10 * limits.DAY_MS
+        later_ms = harness.fact_source.clock.ms + 10 * limits.DAY_MS
 
         async def ten_days_have_passed():
-            return harness.stage.clock.ms >= later_ms and harness.idle
+            return harness.fact_source.clock.ms >= later_ms and harness.idle
 
         await harness.until(ten_days_have_passed)
         assert len(receiver.ids) == 1
         receiver.behaviour = behaviours.accept
-        await harness.action(AdminActionKind.RELEASE, wanted=Wanted())
+        await harness.action(AdminActionKind.RELEASE, wanted=NoticeFilter())
         (delivery,) = await harness.until_finished(1)
         assert delivery.status is NoticeStatus.ACCEPTED
         assert receiver.ids == [delivery.notice.id] * 2
@@ -124,7 +126,7 @@ async def test_a_replay_sends_the_same_id_again(stores):
         deliveries = await harness.until_finished(5)
         replayed_id = deliveries[2].notice.id
         receiver.request_arrived.clear()
-        await harness.action(AdminActionKind.REPLAY, wanted=Wanted(ids=(replayed_id,)))
+        await harness.action(AdminActionKind.REPLAY, wanted=NoticeFilter(ids=(replayed_id,)))
         async with asyncio.timeout(30):
             await receiver.request_arrived.wait()
         await harness.until_finished(5)
@@ -142,8 +144,8 @@ async def test_a_restart_sends_nothing_twice(stores):
         await harness.until_finished(5)
         await harness.stop()
         await harness.start()
-        await harness.stage.register(event, "Mary")
-        await harness.stage.publish()
+        await harness.fact_source.register(event, "Mary")
+        await harness.fact_source.publish()
         await harness.until_finished(6)
         assert len(receiver.ids) == len(set(receiver.ids)) == 6
 

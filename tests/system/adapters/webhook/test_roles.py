@@ -13,7 +13,7 @@ from tests.support.messaging.notices import ENDPOINT, make_notice
 from veltrix.adapters.postgres.roles import NOTIFICATION, REGISTRATION
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.ports.errors import PortError
-from veltrix.ports.notification.notices import Planned, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, Planned
 from veltrix.ports.notification.settings import Endpoint
 
 
@@ -21,7 +21,7 @@ async def test_registration_role_can_read_but_not_write_notices(tmp_path, postgr
     writer = await postgres_notices(tmp_path, postgres_server)
     await writer.record(0, 0, 1, Planned([make_notice(1)]))
     reader = ClosingNotices(await open_pool(tmp_path, postgres_server, REGISTRATION))
-    (delivery,) = await reader.search(Wanted("acme"), None, 10)
+    (delivery,) = await reader.search(NoticeFilter("acme"), None, 10)
     assert delivery.notice.recipient == ENDPOINT
     assert await reader.attempts(delivery.notice.id) == []
     assert await reader.targets([ENDPOINT]) == []

@@ -274,7 +274,7 @@ async def test_producer_is_replaced_after_a_delivery_timeout_unless_it_is_new(
             client.report_failure(timeout_error)
         await asyncio.sleep(0)
         assert [owner._client for owner in owners] == original_clients, "new producers must be kept"
-        monkeypatch.setattr(threads, "_OLD_S", 0.0)
+        monkeypatch.setattr(threads, "_LEADER_DISCOVERY_S", 0.0)
         for client in original_clients:
             assert client is not None
             client.report_failure(timeout_error)
@@ -354,7 +354,7 @@ async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
     settings: KafkaSettings, log: KafkaLog, monkeypatch: pytest.MonkeyPatch
 ):
     """A consumer that twice reports no connection may never reconnect by itself."""
-    real_look, renew = threads.PolledConsumer._look, threads.PolledConsumer._renew
+    real_look, renew = threads.PolledConsumer._count_disconnected_reports, threads.PolledConsumer._renew
     renewed: set[int] = set()
     disconnected = False
 
@@ -365,7 +365,7 @@ async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
         renewed.add(id(client))
         return renew(client, old)
 
-    monkeypatch.setattr(threads.PolledConsumer, "_look", look_without_brokers)
+    monkeypatch.setattr(threads.PolledConsumer, "_count_disconnected_reports", look_without_brokers)
     monkeypatch.setattr(threads.PolledConsumer, "_renew", recording_renew)
     monkeypatch.setattr(threads, "INTERVAL_MS", 200)
     feed, replies = await KafkaFeed.open(settings), await KafkaReplies.open(settings, slot=1)

@@ -30,7 +30,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from tests.support.conformance.on_kafka import create_test_topics
-from tests.support.engines import Running, directory_for, free_port, listens, running, unavailable
+from tests.support.engines import RunningProcess, directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing, Tools
@@ -44,7 +44,9 @@ from veltrix.ports.log import Appended, Record
 pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 on a busy machine
 
 
-def _issue(directory: Path, name: str, issuer: tuple[x509.Certificate, ec.EllipticCurvePrivateKey] | None):
+def _issue_certificate(
+    directory: Path, name: str, issuer: tuple[x509.Certificate, ec.EllipticCurvePrivateKey] | None
+):
     """Write NAME.key and NAME.pem, signed by `issuer` or self-signed."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
@@ -82,12 +84,12 @@ class Broker:
     directory: Path
     ports: dict[str, int]
     _stack: ExitStack = field(default_factory=ExitStack)
-    _running: Running | None = None
+    _running: RunningProcess | None = None
 
     def address(self, listener: str = "CLIENT") -> str:
         return f"127.0.0.1:{self.ports[listener]}"
 
-    def launch(self) -> Running:
+    def launch(self) -> RunningProcess:
         """Start the broker unless it is running.
 
         Do not call from a worker thread: the broker would die with it.
@@ -97,7 +99,7 @@ class Broker:
         return self._running
 
     def launch_and_wait(self) -> None:
-        self.launch().wait_until(self.answers, "Kafka")
+        self.launch().wait_until(self.is_ready, "Kafka")
 
     def kill(self) -> None:
         self._stack.close()
@@ -110,7 +112,7 @@ class Broker:
         if signum is signal.SIGSTOP:  # on a busy machine, its threads answer for a moment longer
             os.waitid(os.P_PID, self._running.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
-    def answers(self) -> bool:
+    def is_ready(self) -> bool:
         if not listens("127.0.0.1", self.ports["CLIENT"]):
             return False
         try:
@@ -125,9 +127,9 @@ _JAAS = "org.apache.kafka.common.security"
 
 def _secured(properties: dict[str, str], directory: Path, ports: dict[str, int]) -> dict[str, str]:
     """Return `properties` with two more TLS listeners: one for client certificates and one for SASL."""
-    authority = _issue(directory, "authority", None)
+    authority = _issue_certificate(directory, "authority", None)
     for name in ("broker", "client"):
-        _issue(directory, name, authority)
+        _issue_certificate(directory, name, authority)
     listeners = f"TLS://127.0.0.1:{ports['TLS']},SASL://127.0.0.1:{ports['SASL']}"
     protocols = "TLS:SSL,SASL:SASL_SSL"
     added = {
@@ -231,7 +233,7 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
     try:
         await flowing.wait()
         await asyncio.to_thread(own_broker.kill)
-        await asyncio.to_thread(own_broker.launch().wait_until, own_broker.answers, "Kafka")
+        await asyncio.to_thread(own_broker.launch().wait_until, own_broker.is_ready, "Kafka")
         flowing.clear()
         await flowing.wait()
         stopping.set()
@@ -302,7 +304,7 @@ async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_read
                 await log.check()
             assert "Unknown partition" not in str(dead.value)
             await metrics.wait_for_broker_up("0.0")
-            await asyncio.to_thread(own_broker.launch().wait_until, own_broker.answers, "Kafka")
+            await asyncio.to_thread(own_broker.launch().wait_until, own_broker.is_ready, "Kafka")
             await metrics.wait_for_broker_up("1.0")
     finally:
         reading.cancel()
@@ -402,7 +404,7 @@ async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
     own_broker: Broker, trusted: KafkaSettings
 ):
     files = own_broker.directory
-    _issue(files, "stranger", None)
+    _issue_certificate(files, "stranger", None)
     known_ca: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
     unknown_ca = known_ca | {"ca_file": files / "stranger.pem"}
     tls, sasl = (own_broker.address("TLS"),), (own_broker.address("SASL"),)

@@ -30,7 +30,7 @@ from veltrix.domain.commands import AdoptRules
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, Progress
 from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 from veltrix.ports.queries import Filter
 
@@ -43,7 +43,7 @@ async def _fill(directory: Path) -> None:
     await notification_settings.suppress([Suppression("org", "a1", "*", Reason.MANUAL, created_ms=1)])
     await notification_settings.save_template(template(1))
     action = AdminAction(
-        AdminActionKind.REPLAY, "org", created_ms=500, wanted=Wanted(), payload=b"\x00", request="cmd_1"
+        AdminActionKind.REPLAY, "org", created_ms=500, wanted=NoticeFilter(), payload=b"\x00", request="cmd_1"
     )
     await notification_settings.add_action(action)
     await notification_settings.close()
@@ -87,7 +87,7 @@ async def test_notification_rows_are_imported_and_sequences_continue(
     assert await notices.progress() == Progress(1)
     assert len(await notices.attempts(mail(1).id)) == 1
     assert (await notices.counts())[NoticeStatus.REFUSED] == 2
-    assert [row.notice for row in await notices.search(Wanted(), None, 1)] == [hook(3, ordered=True)]
+    assert [row.notice for row in await notices.search(NoticeFilter(), None, 1)] == [hook(3, ordered=True)]
     assert await notification_settings.endpoints() == [ENDPOINT]
     assert (
         await notification_settings.add_action(

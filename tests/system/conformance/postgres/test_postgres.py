@@ -28,10 +28,10 @@ from tests.support.conformance.postgres_faults import (
     Proxy,
     closed_port,
     hung_host,
+    stop_requiring_standby,
     superuser,
     until,
     waiting_commits,
-    with_standby,
     without_standby,
 )
 from tests.support.engines import PostgresServer, directory_for, free_port, running
@@ -228,7 +228,7 @@ async def test_task_cancellation_does_not_interrupt_a_commit_waiting_for_its_sta
         assert len(await waiting_commits(admin)) == 1
         head = await ledger.head(0)
         assert head is not None and head.next_offset == changes.old_offset
-        await with_standby(admin)
+        await stop_requiring_standby(admin)
         with pytest.raises(asyncio.CancelledError):
             await committing
     assert (await commands.take_over()).next_offset == changes.new_offset

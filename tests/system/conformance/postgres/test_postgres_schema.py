@@ -57,7 +57,7 @@ from veltrix.ports.access import ApiKey
 from veltrix.ports.errors import Mismatch, Rejected
 from veltrix.ports.notification.notices import NoticeStatus, Planned
 
-MIGRATE = """
+MIGRATE_SCRIPT = """
 import asyncio, sys
 from veltrix.adapters.postgres import PostgresSettings, migrate
 settings = PostgresSettings((sys.argv[1],), sys.argv[2], sys.argv[3])
@@ -74,7 +74,7 @@ async def server(postgres_server: PostgresServer, tmp_path: Path) -> PostgresSer
 
 
 @pytest.fixture
-async def fresh(postgres_server: PostgresServer) -> AsyncIterator[PostgresSettings]:
+async def empty_database(postgres_server: PostgresServer) -> AsyncIterator[PostgresSettings]:
     """The owner's connection settings for an empty database."""
     await prepare(postgres_server)
     await execute(postgres_server, "postgres", f"CREATE DATABASE fresh OWNER {OWNER}")
@@ -82,15 +82,22 @@ async def fresh(postgres_server: PostgresServer) -> AsyncIterator[PostgresSettin
     await execute(postgres_server, "postgres", "DROP DATABASE fresh WITH (FORCE)")
 
 
-async def test_concurrent_migrations_create_the_schema_once(fresh: PostgresSettings):
-    command = [sys.executable, "-c", MIGRATE, fresh.hosts[0], fresh.database, fresh.user]
+async def test_concurrent_migrations_create_the_schema_once(empty_database: PostgresSettings):
+    command = [
+        sys.executable,
+        "-c",
+        MIGRATE_SCRIPT,
+        empty_database.hosts[0],
+        empty_database.database,
+        empty_database.user,
+    ]
     processes = [
         await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE) for _ in range(3)
     ]
     outputs = [(await process.communicate())[0].decode().split() for process in processes]
     assert sorted(outputs) == [[], [], ["schema", sql_files(vault=False).newest]]
     assert [process.returncode for process in processes] == [0, 0, 0]
-    assert await asyncio.gather(*(migrate(fresh, vault=False) for _ in range(3))) == [[], [], []]
+    assert await asyncio.gather(*(migrate(empty_database, vault=False) for _ in range(3))) == [[], [], []]
 
 
 async def test_database_with_an_unknown_migration_is_refused(server: PostgresServer):
@@ -106,7 +113,7 @@ async def test_database_with_an_unknown_migration_is_refused(server: PostgresSer
 
 
 async def test_release_accepts_a_newer_schema_with_additions_but_not_removals(
-    fresh: PostgresSettings, monkeypatch
+    empty_database: PostgresSettings, monkeypatch
 ):
     files = sql_files(vault=False)
     addition = SqlFile("p9998_add", "CREATE TABLE ledger.later (id integer)")
@@ -116,20 +123,20 @@ async def test_release_accepts_a_newer_schema_with_additions_but_not_removals(
         later = replace(files, migrations=(*files.migrations, *steps), oldest_compatible=oldest)
         with monkeypatch.context() as patch:
             patch.setattr(migrator, "sql_files", lambda vault: later)
-            assert await migrate(fresh, vault=False) == [steps[-1].name]
+            assert await migrate(empty_database, vault=False) == [steps[-1].name]
 
-    await migrate(fresh, vault=False)
+    await migrate(empty_database, vault=False)
     await migrate_later(addition, oldest=files.oldest_compatible)
-    assert await migrate(fresh, vault=False) == []
-    schema = await examine_schema(fresh, vault=False)
+    assert await migrate(empty_database, vault=False) == []
+    schema = await examine_schema(empty_database, vault=False)
     assert (schema.step, schema.steps) == ("p9998", ())
     await migrate_later(addition, removal, oldest="p9998")
     with pytest.raises(Mismatch, match="p9999"):
-        await migrate(fresh, vault=False)
+        await migrate(empty_database, vault=False)
 
 
-async def test_unprepared_database_error_suggests_cluster_prepare(fresh: PostgresSettings):
-    postgres = await Postgres.open(fresh)
+async def test_unprepared_database_error_suggests_cluster_prepare(empty_database: PostgresSettings):
+    postgres = await Postgres.open(empty_database)
     with pytest.raises(Mismatch, match="veltrix cluster prepare"):
         await PostgresLedger(postgres).head(0)
     await postgres.close()
@@ -152,7 +159,7 @@ async def test_create_roles_is_idempotent_and_stores_only_password_verifiers(ser
         await create_roles(admin, passwords={"nobody": "x"})
 
 
-REFUSED = [
+DENIED_STATEMENTS = [
     (REGISTRATION, PLATFORM, "UPDATE ledger.pools SET taken = 0"),
     (REGISTRATION, PLATFORM, "INSERT INTO ledger.facts VALUES (0, 1, '')"),
     (REGISTRATION, PLATFORM, "SELECT ledger.take_over(0, 1, 1, 'me', 'log', 1, 'x')"),
@@ -197,7 +204,7 @@ REFUSED = [
 ]
 
 
-@pytest.mark.parametrize(("role", "database", "statement"), REFUSED)
+@pytest.mark.parametrize(("role", "database", "statement"), DENIED_STATEMENTS)
 async def test_role_is_denied_statements_that_its_service_does_not_need(
     server: PostgresServer, role: str, database: str, statement: str
 ):
@@ -246,7 +253,7 @@ async def test_each_role_has_the_privileges_that_its_service_needs(server: Postg
             await pool.close()
 
 
-DEFECTS = {
+CONSTRAINT_VIOLATIONS = {
     "never_oversold": "UPDATE ledger.pools SET taken = ceiling + 1",
     "no_negative_capacity": "UPDATE ledger.pools SET capacity = -1",
     "one_slug": "INSERT INTO ledger.events SELECT 'evt_other', partition, organizer, slug, status, version, "
@@ -263,7 +270,7 @@ DEFECTS = {
 }
 
 
-@pytest.mark.parametrize("constraint", DEFECTS)
+@pytest.mark.parametrize("constraint", CONSTRAINT_VIOLATIONS)
 async def test_constraints_reject_overselling_and_duplicates_even_from_a_superuser(
     server: PostgresServer, tmp_path: Path, constraint: str
 ):
@@ -274,7 +281,7 @@ async def test_constraints_reject_overselling_and_duplicates_even_from_a_superus
     async with superuser(server) as admin:
         await admin.execute("UPDATE ledger.registrations SET exclusive = 1")
         with pytest.raises(asyncpg.IntegrityConstraintViolationError) as raised:
-            await admin.execute(DEFECTS[constraint])
+            await admin.execute(CONSTRAINT_VIOLATIONS[constraint])
     assert raised.value.constraint_name == constraint
 
 
@@ -306,7 +313,7 @@ async def test_status_counters_match_the_rows_after_concurrent_dispatch(
         await store._postgres.close()
 
 
-CLAIM_4 = """
+CLAIM_FOUR_NOTICES = """
 SELECT id FROM notification.claim(100, 4, 1000, '', '', '', '{}', '{}', '{}', '{}', '{}', 4, 0, 1, false)
 """
 
@@ -316,7 +323,7 @@ async def test_claim_skips_notices_locked_by_another_dispatcher(server: Postgres
     store = PostgresNotices(postgres)
     await store.record(0, 0, 1, Planned([notice(1, f"person-{number}") for number in range(10)]))
     async with superuser(server) as admin, admin.transaction():
-        held = await admin.fetch(CLAIM_4)
+        held = await admin.fetch(CLAIM_FOUR_NOTICES)
         claimed = await store.claim(100, 10, LEASE_MS)
         assert len(claimed) == 6
         assert not {claim.notice.id for claim in claimed} & {row["id"] for row in held}

@@ -36,7 +36,7 @@ from veltrix.ports.ledger import Term
 
 PASSWORDS = {OWNER: "owner's own", PROCESSING: "processing's own"}
 # Local clients need TLS and a certificate from the test CA. Service roles also need a password.
-RULES = """
+PG_HBA_RULES = """
 hostssl all postgres 127.0.0.1/32 trust clientcert=verify-ca
 hostssl all all 127.0.0.1/32 scram-sha-256 clientcert=verify-ca
 host all all 192.0.2.0/24 md5
@@ -50,7 +50,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="module")
-def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSettings]:
+def tls_settings(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSettings]:
     """The superuser's connection settings for a server that requires TLS."""
     authority = Authority(certificates)
     client, client_key = authority.issue("client")
@@ -72,7 +72,7 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
         except EngineMissing as missing:
             unavailable(missing)
         subprocess.run([*initdb, "--no-sync"], check=True, capture_output=True, cwd=directory)
-        (node.data / "pg_hba.conf").write_text(RULES)
+        (node.data / "pg_hba.conf").write_text(PG_HBA_RULES)
         for name, path in server_files.items():
             shutil.copy(files[name], path)
             path.chmod(0o600)
@@ -91,10 +91,10 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
             )
 
 
-async def test_migration_and_takeover_work_with_mutual_tls_and_passwords(secured: PostgresSettings):
-    await create_roles(secured, passwords=PASSWORDS)
-    await migrate(replace(secured, user=OWNER, password=PASSWORDS[OWNER]), vault=False)
-    owner = await Postgres.open(replace(secured, user=PROCESSING, password=PASSWORDS[PROCESSING]))
+async def test_migration_and_takeover_work_with_mutual_tls_and_passwords(tls_settings: PostgresSettings):
+    await create_roles(tls_settings, passwords=PASSWORDS)
+    await migrate(replace(tls_settings, user=OWNER, password=PASSWORDS[OWNER]), vault=False)
+    owner = await Postgres.open(replace(tls_settings, user=PROCESSING, password=PASSWORDS[PROCESSING]))
     try:
         head = await PostgresLedger(owner).take_over(0, Term(epoch=1, revision=1), "me", LOG)
         assert head.next_offset == 0
@@ -120,16 +120,16 @@ async def test_migration_and_takeover_work_with_mutual_tls_and_passwords(secured
     ],
 )
 async def test_a_password_may_have_any_characters(
-    secured: PostgresSettings, monkeypatch: pytest.MonkeyPatch, password: str
+    tls_settings: PostgresSettings, monkeypatch: pytest.MonkeyPatch, password: str
 ):
     """The login succeeds, and our SCRAM verifier equals the one that the server computes."""
-    await create_roles(secured, passwords={PROCESSING: password})
-    server = await Postgres.open(replace(secured, user=PROCESSING, password=password))
+    await create_roles(tls_settings, passwords={PROCESSING: password})
+    server = await Postgres.open(replace(tls_settings, user=PROCESSING, password=password))
     try:
         await server.check()
     finally:
         await server.close()
-    link = await find_primary(secured, "test", secured.addresses())
+    link = await find_primary(tls_settings, "test", tls_settings.addresses())
     try:
         statement = await link.connection.fetchval(
             "SELECT format('ALTER ROLE %I PASSWORD %L', $1::text, $2::text)", PROCESSING, password
@@ -145,32 +145,34 @@ async def test_a_password_may_have_any_characters(
     assert scram_verifier(password) == server_verifier
 
 
-async def test_failed_tls_or_login_names_the_server_and_the_reason(secured: PostgresSettings, tmp_path: Path):
+async def test_failed_tls_or_login_names_the_server_and_the_reason(
+    tls_settings: PostgresSettings, tmp_path: Path
+):
     """The TLS mode `require` encrypts without verifying the server, so it needs no CA."""
-    await create_roles(secured, passwords=PASSWORDS)
+    await create_roles(tls_settings, passwords=PASSWORDS)
     unknown_ca = Authority(tmp_path, "stranger").file
     for wrong, reason in (
-        (replace(secured, tls="disable"), "no encryption"),
-        (replace(secured, certificate_file=None, key_file=None), "certificate"),
+        (replace(tls_settings, tls="disable"), "no encryption"),
+        (replace(tls_settings, certificate_file=None, key_file=None), "certificate"),
         (
-            replace(secured, user=PROCESSING, password="another"),
+            replace(tls_settings, user=PROCESSING, password="another"),
             "password authentication failed.*postgres.user",
         ),
-        (replace(secured, ca_file=unknown_ca), "certificate verify failed"),
-        (replace(secured, database="nowhere"), "does not exist.*cluster prepare"),
+        (replace(tls_settings, ca_file=unknown_ca), "certificate verify failed"),
+        (replace(tls_settings, database="nowhere"), "does not exist.*cluster prepare"),
     ):
         server = await Postgres.open(wrong)
         with pytest.raises(Unavailable, match=reason) as raised:
             await server.check()
-        assert secured.hosts[0] in str(raised.value)
+        assert tls_settings.hosts[0] in str(raised.value)
         await server.close()
-    server = await Postgres.open(replace(secured, tls="require", ca_file=None))
+    server = await Postgres.open(replace(tls_settings, tls="require", ca_file=None))
     await server.check()
     await server.close()
 
 
 async def test_a_ca_certificate_without_key_usage_is_explained(
-    secured: PostgresSettings, certificates: Path, monkeypatch: pytest.MonkeyPatch
+    tls_settings: PostgresSettings, certificates: Path, monkeypatch: pytest.MonkeyPatch
 ):
     """Where Python insists on a key usage, as 3.13 does by default, the error says how to make the CA."""
     create = ssl.create_default_context
@@ -181,7 +183,7 @@ async def test_a_ca_certificate_without_key_usage_is_explained(
         return context
 
     monkeypatch.setattr(ssl, "create_default_context", strict)
-    refused = replace(secured, ca_file=certificates / "authority-without-key-usage.pem")
+    refused = replace(tls_settings, ca_file=certificates / "authority-without-key-usage.pem")
     explanation = "key usage extension.*keyUsage=critical,keyCertSign,cRLSign"
     server = await Postgres.open(refused)
     with pytest.raises(Unavailable, match=explanation):
@@ -191,8 +193,8 @@ async def test_a_ca_certificate_without_key_usage_is_explained(
     assert re.search(explanation, inspected.error)
 
 
-async def test_only_rules_without_a_safe_password_are_weak(secured: PostgresSettings):
+async def test_only_rules_without_a_safe_password_are_weak(tls_settings: PostgresSettings):
     """An `md5` rule is not weak: the server uses SCRAM if the password is stored as SCRAM, the default."""
-    [server] = await inspect_servers(secured, 10.0)
+    [server] = await inspect_servers(tls_settings, 10.0)
     assert server.weak_rules is not None
     assert [rule.rpartition(" ")[2] for rule in server.weak_rules if "192.0.2.0" in rule] == ["password"]

@@ -56,7 +56,7 @@ RELEASED_FUNCTIONS = {
 }
 
 
-TABLES = """
+TABLE_COLUMNS_QUERY = """
 SELECT c.oid::regclass::text, string_agg(quote_ident(attname), ', ' ORDER BY attnum)
 FROM pg_attribute JOIN pg_class c ON c.oid = attrelid JOIN pg_namespace n ON n.oid = relnamespace
 WHERE relkind = 'r' AND attnum > 0
@@ -72,7 +72,7 @@ def kind(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-async def old(postgres_server: PostgresServer, kind: str) -> AsyncIterator[PostgresSettings]:
+async def old_database(postgres_server: PostgresServer, kind: str) -> AsyncIterator[PostgresSettings]:
     """The owner's connection settings for a database of version 0.1.0."""
     await prepare(postgres_server)
     name = f"old_{kind}"
@@ -83,20 +83,24 @@ async def old(postgres_server: PostgresServer, kind: str) -> AsyncIterator[Postg
 
 
 async def test_upgraded_database_has_the_same_schema_as_a_new_one(
-    old: PostgresSettings, kind: str, postgres_server: PostgresServer
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
     await execute(postgres_server, "postgres", f"CREATE DATABASE new OWNER {OWNER}")
     try:
-        await migrate(old, vault=kind == "vault")
-        await migrate(replace(old, database="new"), vault=kind == "vault")
-        assert await catalogue(postgres_server, old.database) == await catalogue(postgres_server, "new")
+        await migrate(old_database, vault=kind == "vault")
+        await migrate(replace(old_database, database="new"), vault=kind == "vault")
+        assert await catalogue(postgres_server, old_database.database) == await catalogue(
+            postgres_server, "new"
+        )
     finally:
         await execute(postgres_server, "postgres", "DROP DATABASE new WITH (FORCE)")
 
 
-async def test_an_upgrade_keeps_every_row(old: PostgresSettings, kind: str, postgres_server: PostgresServer):
-    async with superuser(postgres_server, old.database) as admin:
-        tables = await admin.fetch(TABLES)
+async def test_an_upgrade_keeps_every_row(
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
+):
+    async with superuser(postgres_server, old_database.database) as admin:
+        tables = await admin.fetch(TABLE_COLUMNS_QUERY)
 
         async def content() -> dict[str, list[asyncpg.Record]]:
             return {
@@ -106,18 +110,20 @@ async def test_an_upgrade_keeps_every_row(old: PostgresSettings, kind: str, post
 
         before = await content()
         assert all(before.values())
-        assert await migrate(old, vault=kind == "vault") == [
+        assert await migrate(old_database, vault=kind == "vault") == [
             *(file.name for file in sql_files(vault=kind == "vault").migrations),
             *(f"functions {file.name}" for file in sql_files(vault=kind == "vault").functions),
         ]
         assert await content() == before
-        assert await migrate(old, vault=kind == "vault") == []
+        assert await migrate(old_database, vault=kind == "vault") == []
 
 
 @pytest.mark.parametrize("kind", ["platform"])
-async def test_upgraded_ledger_reads_its_event_registrations_and_head(old: PostgresSettings, kind: str):
-    await migrate(old, vault=False)
-    postgres = await Postgres.open(replace(old, user=AUDIT))
+async def test_upgraded_ledger_reads_its_event_registrations_and_head(
+    old_database: PostgresSettings, kind: str
+):
+    await migrate(old_database, vault=False)
+    postgres = await Postgres.open(replace(old_database, user=AUDIT))
     try:
         ledger = PostgresLedger(postgres)
         row = await ledger.event(EVENT)
@@ -135,61 +141,67 @@ async def test_upgraded_ledger_reads_its_event_registrations_and_head(old: Postg
 
 @pytest.mark.parametrize("kind", ["platform"])
 async def test_functions_that_the_last_release_calls_stay(
-    old: PostgresSettings, kind: str, postgres_server: PostgresServer
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
     """Processes of version 0.1.0 find their functions before and after the upgrade."""
     query = "SELECT pronamespace::regnamespace::text, proname, pronargs FROM pg_proc"
-    async with superuser(postgres_server, old.database) as admin:
+    async with superuser(postgres_server, old_database.database) as admin:
         assert {tuple(row) for row in await admin.fetch(query)} >= RELEASED_FUNCTIONS
-        await migrate(old, vault=False)
+        await migrate(old_database, vault=False)
         assert {tuple(row) for row in await admin.fetch(query)} >= RELEASED_FUNCTIONS
 
 
-async def test_service_roles_can_see_pending_migrations(old: PostgresSettings, kind: str):
+async def test_service_roles_can_see_pending_migrations(old_database: PostgresSettings, kind: str):
     """`veltrix doctor` examines the schema with a service's role."""
     vault = kind == "vault"
     files = sql_files(vault=vault)
-    service = replace(old, user=REGISTRATION if vault else AUDIT)
+    service = replace(old_database, user=REGISTRATION if vault else AUDIT)
     schema = await examine_schema(service, vault=vault)
     assert (schema.step, schema.constraints) == (files.released, ())
     assert schema.steps[: len(files.migrations)] == tuple(file.name for file in files.migrations)
-    await migrate(old, vault=vault)
+    await migrate(old_database, vault=vault)
     schema = await examine_schema(service, vault=vault)
     assert (schema.step, schema.steps, schema.constraints) == (files.newest, (), ())
 
 
 @pytest.mark.parametrize("kind", ["platform"])
 async def test_a_failed_upgrade_leaves_the_database_as_it_was(
-    old: PostgresSettings, kind: str, postgres_server: PostgresServer, monkeypatch: pytest.MonkeyPatch
+    old_database: PostgresSettings,
+    kind: str,
+    postgres_server: PostgresServer,
+    monkeypatch: pytest.MonkeyPatch,
 ):
-    before = await catalogue(postgres_server, old.database)
+    before = await catalogue(postgres_server, old_database.database)
     files = sql_files(vault=False)
     broken = replace(files, functions=(*files.functions, SqlFile("broken", "SELECT 1 / 0")))
     with monkeypatch.context() as patched:
         patched.setattr(migrator, "sql_files", lambda *, vault: broken)
         with pytest.raises(Exception, match="DivisionByZero"):
-            await migrate(old, vault=False)
-    assert await catalogue(postgres_server, old.database) == before
-    assert files.migrations[0].name in await migrate(old, vault=False)
+            await migrate(old_database, vault=False)
+    assert await catalogue(postgres_server, old_database.database) == before
+    assert files.migrations[0].name in await migrate(old_database, vault=False)
 
 
 @pytest.mark.parametrize("kind", ["platform"])
 async def test_only_a_changed_function_file_is_applied_again(
-    old: PostgresSettings, kind: str, monkeypatch: pytest.MonkeyPatch
+    old_database: PostgresSettings, kind: str, monkeypatch: pytest.MonkeyPatch
 ):
     """A function is changed by editing its file, without a numbered migration."""
-    await migrate(old, vault=False)
+    await migrate(old_database, vault=False)
     files = sql_files(vault=False)
     first, *others = files.functions
     edited = replace(files, functions=(SqlFile(first.name, f"{first.text}-- edited\n"), *others))
     monkeypatch.setattr(migrator, "sql_files", lambda *, vault: edited)
-    assert await migrate(old, vault=False) == [f"functions {first.name}"]
-    assert await migrate(old, vault=False) == []
+    assert await migrate(old_database, vault=False) == [f"functions {first.name}"]
+    assert await migrate(old_database, vault=False) == []
 
 
 @pytest.mark.parametrize("kind", ["platform"])
 async def test_upgrade_gives_up_with_a_remedy_while_a_table_is_locked(
-    old: PostgresSettings, kind: str, postgres_server: PostgresServer, monkeypatch: pytest.MonkeyPatch
+    old_database: PostgresSettings,
+    kind: str,
+    postgres_server: PostgresServer,
+    monkeypatch: pytest.MonkeyPatch,
 ):
     files = sql_files(vault=False)
     step = SqlFile("p9999_busy", "ALTER TABLE ledger.events ADD COLUMN more integer")
@@ -198,19 +210,21 @@ async def test_upgrade_gives_up_with_a_remedy_while_a_table_is_locked(
     )
     monkeypatch.setattr(migrator, "_TABLE_S", 0.05)
     monkeypatch.setattr(migrator, "_PAUSE_S", 0)
-    async with superuser(postgres_server, old.database) as admin, admin.transaction():
+    async with superuser(postgres_server, old_database.database) as admin, admin.transaction():
         await admin.execute("LOCK TABLE ledger.events IN ACCESS SHARE MODE")
         with pytest.raises(Unavailable, match="end long transactions"):
-            await migrate(old, vault=False)
-    assert "p9999_busy" in await migrate(old, vault=False)
+            await migrate(old_database, vault=False)
+    assert "p9999_busy" in await migrate(old_database, vault=False)
 
 
 async def test_a_database_from_before_the_release_is_refused(
-    old: PostgresSettings, kind: str, postgres_server: PostgresServer
+    old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
     """Migrations from before 0.1.0 were removed, so the error names the version that has them."""
     released = sql_files(vault=kind == "vault").released
     earlier = f"{released[0]}0000"
-    await execute(postgres_server, old.database, f"UPDATE migrations.versions SET version_num = '{earlier}'")
+    await execute(
+        postgres_server, old_database.database, f"UPDATE migrations.versions SET version_num = '{earlier}'"
+    )
     with pytest.raises(Mismatch, match=rf"{earlier}.*version 0\.1\.0.*{released}"):
-        await migrate(old, vault=kind == "vault")
+        await migrate(old_database, vault=kind == "vault")

@@ -49,7 +49,7 @@ async def test_box_office_cash_adds_up_and_check_in_shows_the_sold_seats(tmp_pat
             await platform.wait_for_rules_adoption()
             event = await platform.open_event(payment={"at_door": True}, **THEATRE)
             await open_box_office(tab, platform, url, event)
-            codes = await sell_three(tab)
+            codes = await sell_three_tickets(tab)
             await reserve_and_collect(tab)
 
             await tab.follow("Refund")
@@ -71,7 +71,7 @@ async def test_box_office_cash_adds_up_and_check_in_shows_the_sold_seats(tmp_pat
             assert "Stalls · Row B, seat 3" in (await scan(tab, codes[1], message))[1]
 
 
-async def sell_three(tab):
+async def sell_three_tickets(tab):
     """Sell three seats for cash, and return the ticket codes."""
     for _ in range(3):
         await add_ticket(tab)

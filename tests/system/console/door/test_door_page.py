@@ -81,7 +81,7 @@ async def search_and_sell(tab, labels, message):
     return message
 
 
-async def lock_out(tab, platform, url, event, link):
+async def revoke_helper_link(tab, platform, url, event, link):
     """Revoke the helper link, and assert that the phone deletes its data when the page is next opened."""
     await tab.open("about:blank")
     await platform.organizer.delete(f"/v1/events/{event}/doors/{link}")
@@ -142,7 +142,7 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 4  # also Eve and Bob
         assert (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"] == []
-        await lock_out(tab, platform, url, event, helper_link["id"])
+        await revoke_helper_link(tab, platform, url, event, helper_link["id"])
 
 
 async def test_offline_check_in_decisions_match_the_server(tab):

@@ -19,7 +19,7 @@ from tests.support.console.photos import SIZE, photo, render_code
 from tests.support.serving import served
 from veltrix.texts import texts
 
-PHOTOS = 60
+PHOTO_COUNT = 60
 DECODE_PICTURES = """(async () => {
   const { decode } = await import("/console/assets/qr.js");
   const canvas = document.createElement("canvas");
@@ -88,7 +88,7 @@ def png(picture):
 async def test_decoder_reads_as_many_poor_photos_as_zxing_and_none_wrongly(tab):
     letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
     photos = []
-    for seed in range(PHOTOS):
+    for seed in range(PHOTO_COUNT):
         code = "T1" + "".join(random.Random(seed).choices(letters, k=23))
         photos.append(
             photo(seed, (code, f"https://tickets.example.org/t/{code}", f"Zoë 東京 {seed}")[seed % 3])
@@ -107,7 +107,7 @@ async def test_decoder_reads_as_many_poor_photos_as_zxing_and_none_wrongly(tab):
     assert (
         sum(text == sample.text for text, sample in zip(read, photos, strict=True))
         >= read_by_zxing
-        > PHOTOS * 0.8
+        > PHOTO_COUNT * 0.8
     )
     assert without_code == [None, None]
 

@@ -17,7 +17,7 @@ from veltrix.lab.browsers.pages import Result
 
 FREE = {"categories": [{"key": "std", "title": "Standard"}]}
 PAID = {"payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}}
-HEADERS = {"idempotency-key", "if-match", "prefer", "content-type", "cookie"}
+COMPARED_HEADERS = {"idempotency-key", "if-match", "prefer", "content-type", "cookie"}
 SAVED_OFFLINE = "document.querySelector('[data-kept]')"
 
 
@@ -33,7 +33,7 @@ def normalize_requests(recorded):
             re.sub(r"evt_\w+|r1\w{20,}", "…", request.path),
             sorted(name for name, _ in parse_qsl(request.query, keep_blank_values=True)),
             sorted(name for name, _ in parse_qsl(request.body.decode(), keep_blank_values=True)),
-            sorted(HEADERS & request.headers.keys()),
+            sorted(COMPARED_HEADERS & request.headers.keys()),
         )
         for request in recorded
         if not (request.path.startswith("/seats/") and request.at_s > late_s)

@@ -18,8 +18,8 @@ from tests.support.moving.killed import KILLED, CommandResult, veltrix
 from tests.support.released.stored import RELEASES, Release
 
 pytestmark = pytest.mark.timeout(1200)  # with --full, a command is killed over a hundred times
-SAMPLES = 4
-START_SAMPLES = 2  # each takes a second
+KILL_POINT_COUNT = 4
+START_KILL_POINT_COUNT = 2  # each takes a second
 _COMMAND = re.compile(r"veltrix ((?:restore|backup) .*?)(?:[.;,] |$)", re.MULTILINE)
 
 
@@ -75,7 +75,7 @@ def dumps(data: Path) -> dict[str, str]:
     return sql_by_file
 
 
-def kill_points(changes: int, *, full: bool, samples: int = SAMPLES) -> list[int]:
+def kill_points(changes: int, *, full: bool, samples: int = KILL_POINT_COUNT) -> list[int]:
     """Return the numbers of the changes before which to kill: all, or an evenly spread sample."""
     count = changes if full else min(samples, changes)
     return [1 + (2 * number + 1) * changes // (2 * count) for number in range(count)]
@@ -126,7 +126,7 @@ def test_a_first_start_killed_anywhere_is_completed_by_the_next(tmp_path: Path, 
     start = ["serve", "--data", str(data)]
     uninterrupted = veltrix(tmp_path, *start)
     assert uninterrupted.code == 0, uninterrupted.said
-    for number in kill_points(uninterrupted.changes, full=full, samples=START_SAMPLES):
+    for number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
         shutil.rmtree(data)
         assert veltrix(tmp_path, *start, die_at=number).code == KILLED
         retry = veltrix(tmp_path, *start)
@@ -151,7 +151,7 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     assert uninterrupted.code == 0, uninterrupted.said
     upgraded = dumps(data)
     assert upgraded != dumps(stored)
-    for number in kill_points(uninterrupted.changes, full=full, samples=START_SAMPLES):
+    for number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
         shutil.rmtree(data)
         shutil.copytree(stored, data)
         assert veltrix(tmp_path, *start, die_at=number).code == KILLED

@@ -13,14 +13,14 @@ from confluent_kafka import Producer
 
 from tests.support.moving.prepared import WAIT_S, Cluster
 
-CRASH = """
+CREATE_CRASH_FUNCTION = """
 CREATE FUNCTION crash() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM pg_terminate_backend(pg_backend_pid());
     RETURN NEW;
 END $$
 """
-ON_INSERT = """
+CREATE_CRASH_TRIGGER = """
 CREATE TRIGGER crash BEFORE INSERT ON ledger.decisions FOR EACH ROW
     WHEN (NEW.partition = 0 AND NEW."offset" = 0 AND NEW.outcome <> 'quarantined') EXECUTE FUNCTION crash()
 """
@@ -28,7 +28,7 @@ CREATE TRIGGER crash BEFORE INSERT ON ledger.decisions FOR EACH ROW
 
 async def test_a_record_that_crashes_the_database_is_found_and_skipped(cluster: Cluster):
     """The crash looks like an outage, so the record is not quarantined automatically."""
-    for statement in (CRASH, ON_INSERT):
+    for statement in (CREATE_CRASH_FUNCTION, CREATE_CRASH_TRIGGER):
         await cluster.sql(statement)
     producer = Producer({"bootstrap.servers": cluster.config.kafka.bootstrap_servers[0]})
     for partition in (0, 0, 1):

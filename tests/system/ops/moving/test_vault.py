@@ -7,7 +7,7 @@ import json
 from uuid import UUID
 
 from tests.support.e2e.running import person
-from tests.support.invoices.business import ADDRESS, SELLER, TAXED
+from tests.support.invoices.business import ADDRESS, SELLER, TAXED_EVENT
 from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 
 
@@ -18,7 +18,7 @@ async def create_invoiced_order(platform):
         *("--scope", "admin", "--scope", "write", "--scope", "read"),
     )
     key = json.loads(created)["key"]
-    event = await platform.open_event(key, **TAXED)
+    event = await platform.open_event(key, **TAXED_EVENT)
     async with platform.organizer(key) as client:
         assert (await client.put("/v1/invoice-details", json=SELLER)).is_success
         body = person(1) | {"seats": [{"category": "std"}], "invoice": ADDRESS}

@@ -18,7 +18,7 @@ from tests.support.replica.storage import replica_settings
 from veltrix.app.replica.setup import replica_of
 from veltrix.cli.common.options import configured
 
-NAMES = ["log.db", pytest.param("vault.db", marks=pytest.mark.slow)]
+DATABASE_FILES = ["log.db", pytest.param("vault.db", marks=pytest.mark.slow)]
 
 
 async def sell_and_stop(machine, name):
@@ -49,7 +49,7 @@ async def check_restore(machine, command, sale):
     assert "person1@example.org" in str(await machine.export(*sale))
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", DATABASE_FILES)
 async def test_restart_does_not_upload_a_damaged_database_to_the_replica(tmp_path, name):
     async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         sale = await sell_and_stop(machine, name)
@@ -60,7 +60,7 @@ async def test_restart_does_not_upload_a_damaged_database_to_the_replica(tmp_pat
         await check_restore(machine, f"{command} --master-key {machine.saved_key}", sale)
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", DATABASE_FILES)
 async def test_failed_backup_of_a_damaged_database_advises_restoring_the_last_one(platform, tmp_path, name):
     sale = await sell_and_stop(platform, name)
     back_up = "backup", str(tmp_path / "backups")
@@ -71,7 +71,7 @@ async def test_failed_backup_of_a_damaged_database_advises_restoring_the_last_on
     await check_restore(platform, command.replace("BACKUP", str(backup)), sale)
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", DATABASE_FILES)
 async def test_damaged_replica_advises_restoring_an_earlier_time(tmp_path, monkeypatch, name):
     """The test uploads the damage with a full copy, as the daily snapshot could."""
     async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:

@@ -52,10 +52,10 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
         await new.order(event, 2)
         await new.stop()
 
-        s3.is_away = True
+        s3.is_down = True
         await old.start()
         later = await old.order(event, 3)
-        s3.is_away = False
+        s3.is_down = False
 
         assert await old.process.wait() == 2
         assert await later_orders(old) == {later["registration"]["id"]}

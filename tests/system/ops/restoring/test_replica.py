@@ -35,13 +35,13 @@ async def test_a_machine_dies_while_people_order_and_pay(tmp_path):
     async with running_s3_server(tmp_path) as s3, replicated_sale(tmp_path, s3.settings("one")) as sale:
         await sale.machine.wait_until_replicated()
         buyers = sale.start_buyers(10)
-        s3.is_away = True
+        s3.is_down = True
         await until(lambda: len(sale.paid) >= 3 or buyers.done(), "payments")
-        s3.is_away, replicated_orders = False, set(sale.acknowledged)
+        s3.is_down, replicated_orders = False, set(sale.acknowledged)
         await sale.machine.wait_until_replicated()
-        s3.is_away = True
+        s3.is_down = True
         await sale.run_buyer(1, pays=True)
-        s3.is_away = False  # nothing is relayed before the kill
+        s3.is_down = False  # nothing is relayed before the kill
         for process in sale.machine.processes():
             process.suspend()
         outcome = await sale.destroy_and_restore(buyers)

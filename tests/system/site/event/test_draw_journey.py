@@ -7,7 +7,7 @@ from tests.support.platform import EVENT, running_platform
 from tests.support.serving import served
 from tests.support.site.entrants import mail_code, open_draw, pass_time
 
-TEXT = "document.body.innerText"
+PAGE_TEXT = "document.body.innerText"
 
 
 async def test_entrant_confirms_wins_and_verifies_the_draw(tmp_path):
@@ -19,7 +19,7 @@ async def test_entrant_confirms_wins_and_verifies_the_draw(tmp_path):
         with browser(tmp_path) as tab:
 
             async def assert_shows(text):
-                await tab.until(f"{TEXT}.includes({text!r})")
+                await tab.until(f"{PAGE_TEXT}.includes({text!r})")
                 assert (await tab.violations(), await tab.off_screen()) == ([], [])
 
             await tab.emulate(width=320, dark=False, language="en")

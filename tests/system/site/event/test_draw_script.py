@@ -15,16 +15,16 @@ from deno import find_deno_bin
 from tests.support.draw_vectors import (
     CASES,
     ENTRIES,
-    LINES,
-    LINES_2,
-    PLACES_2,
+    ENTRY_LINES,
+    ENTRY_LINES_V2,
+    EXPECTED_VALUES,
+    PLACES_V2,
     PROOF,
-    PROOF_2,
-    RESULTS,
+    PROOF_V2,
+    RESULTS_V2,
     ROUNDS,
-    SEED_2,
-    VALUES,
-    file_of,
+    SEED_V2,
+    join_lines,
 )
 from tests.support.paths import SOURCE
 from veltrix.domain.draws import protocol
@@ -63,32 +63,36 @@ def test_script_reproduces_the_version_1_test_vectors(tmp_path):
     secret, list_hash = PROOF["secret"], PROOF["list_hash"]
     expected = {
         ("commitmentOf", secret, PROOF["chain_hash"]): PROOF["commitment"],
-        ("commitmentOf", secret, None): VALUES["commitment without a beacon"],
-        ("seedOf", secret, list_hash, PROOF["signature"]): VALUES["seed"],
-        ("seedOf", secret, list_hash, None): VALUES["seed without the signature"],
+        ("commitmentOf", secret, None): EXPECTED_VALUES["commitment without a beacon"],
+        ("seedOf", secret, list_hash, PROOF["signature"]): EXPECTED_VALUES["seed"],
+        ("seedOf", secret, list_hash, None): EXPECTED_VALUES["seed without the signature"],
         **{("entryIdOf", vector.registration): vector.entry for vector in ENTRIES},
         **{("roundAfter", closed_at): number for closed_at, number in ROUNDS.items()},
     }
     assert run_script(tmp_path, list(expected)) == list(expected.values())
     proofs = (PROOF, CASES["given up"].proof)
-    calls = [["verifyDraw", proof, file_of(LINES), vector.entry] for vector in ENTRIES for proof in proofs]
+    calls = [
+        ["verifyDraw", proof, join_lines(ENTRY_LINES), vector.entry] for vector in ENTRIES for proof in proofs
+    ]
     places = [place for vector in ENTRIES for place in (vector.place, vector.place_without_signature)]
     assert [result["place"] for result in run_script(tmp_path, calls)] == places
 
 
 def test_script_reproduces_the_version_2_test_vectors(tmp_path):
     results = run_script(
-        tmp_path, [["verifyDraw", PROOF_2, file_of(LINES_2), entry, RESULTS] for entry in LINES]
+        tmp_path,
+        [["verifyDraw", PROOF_V2, join_lines(ENTRY_LINES_V2), entry, RESULTS_V2] for entry in ENTRY_LINES],
     )
     assert [(result["seed"], result["place"], result["outcome"]) for result in results] == [
-        (SEED_2, PLACES_2[entry], outcome) for entry, outcome in map(str.split, RESULTS.splitlines())
+        (SEED_V2, PLACES_V2[entry], outcome) for entry, outcome in map(str.split, RESULTS_V2.splitlines())
     ]
 
 
 def test_each_variation_gets_its_verdict(tmp_path):
     """The verdicts are those of `veltrix draw verify`."""
     calls = [
-        ["verifyDraw", case.proof, file_of(case.lines), LINES[1], case.results] for case in CASES.values()
+        ["verifyDraw", case.proof, join_lines(case.lines), ENTRY_LINES[1], case.results]
+        for case in CASES.values()
     ]
     for (name, case), result in zip(CASES.items(), run_script(tmp_path, calls), strict=True):
         assert (result["failures"], result["weaknesses"]) == (case.failures, case.weaknesses), name
@@ -99,7 +103,7 @@ def test_each_variation_gets_its_verdict(tmp_path):
 
 def test_script_detects_a_test_beacon_an_unlisted_entry_and_a_malformed_list(tmp_path):
     """A malformed list must fail even if the proof has its hash."""
-    file = file_of(LINES)
+    file = join_lines(ENTRY_LINES)
     calls = [
         ["verifyDraw", PROOF | {"public_key": "a" * 192}, file, None],
         ["verifyDraw", PROOF, file, "0" * 64],

@@ -19,13 +19,13 @@ from veltrix.formatting.formats import STANDARD_LANGUAGES
 from veltrix.texts import texts
 
 PROVIDERS = {"stripe": (StripeDouble, Stripe), "mollie": (MollieDouble, Mollie)}
-CONTINUE = """(async () => {
+CLICK_CONTINUE = """(async () => {
   while (document.readyState !== "complete" || !document.getElementById("form")) {
     await new Promise(requestAnimationFrame);
   }
   document.querySelector("#form button[name=step]")?.click();
 })()"""
-ORDER = """(async () => {
+SUBMIT_ORDER = """(async () => {
   while (document.readyState !== "complete" || !document.getElementById("name")) {
     await new Promise(requestAnimationFrame);
   }
@@ -33,7 +33,7 @@ ORDER = """(async () => {
   document.getElementById("email").value = "ada.%s@example.org";
   document.getElementById("order").click();
 })()"""
-LINK = """(async () => {
+WAIT_FOR_ORDER_LINK = """(async () => {
   let link;
   while (!(link = document.querySelector("#arrived:not([hidden]) a"))) {
     await new Promise(requestAnimationFrame);
@@ -89,9 +89,9 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
                 await tab.emulate(width=360, dark=False, language=language)
                 await tab.open(site)
                 fake_server.faults.extend([Fault.BUSY] * 1000)
-                await asyncio.to_thread(in_frame, tab, CONTINUE)
-                await asyncio.to_thread(in_frame, tab, ORDER % language)
-                target, link = await asyncio.to_thread(in_frame, tab, LINK)
+                await asyncio.to_thread(in_frame, tab, CLICK_CONTINUE)
+                await asyncio.to_thread(in_frame, tab, SUBMIT_ORDER % language)
+                target, link = await asyncio.to_thread(in_frame, tab, WAIT_FOR_ORDER_LINK)
                 assert target == "_blank"
                 await tab.open(link)
                 text = await tab.run("document.querySelector('main').innerText")

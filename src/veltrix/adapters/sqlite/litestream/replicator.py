@@ -117,7 +117,7 @@ class Replicator:
         is_last = False
         while not is_last:
             began_s, is_last = time.monotonic(), self._stopping.is_set()
-            uploading = uploader.pool.submit(uploader.round, is_last=is_last)
+            uploading = uploader.pool.submit(uploader.upload_round, is_last=is_last)
             while wait([uploading], limits.REPLICA_SYNC_S).not_done:
                 if self._abandoned:
                     return
@@ -157,14 +157,14 @@ class _Uploader:
         self._manifest_transactions: dict[str, int] = {}
         self._copying: Future[int] | None = None
         self._files_ms, self._files_version = 0, -1
-        self._ledger_due_s = self._fence_due_s = 0.0
+        self._ledger_due_s = self._ownership_check_due_s = 0.0
         self._is_published = False
 
-    def round(self, *, is_last: bool) -> int:
+    def upload_round(self, *, is_last: bool) -> int:
         """Upload the changes, and return the time until which the replica is complete."""
         now_ms = _now_ms()
         self._copying = self._copying or self.pool.submit(self._copy_files, now_ms, self._version(_DOCUMENTS))
-        self._check_fence()
+        self._check_ownership()
         self._upload_databases(now_ms, is_last=is_last)
         if self._copying.done() or is_last or not self._is_published:  # otherwise do not wait for files
             copying, self._copying = self._copying, None
@@ -179,13 +179,13 @@ class _Uploader:
     def shorten_wals(self) -> None:
         self._checkpoints.shorten_wals(self.daemon)
 
-    def _check_fence(self) -> None:
+    def _check_ownership(self) -> None:
         """Check that no other server has taken over, and that this session's marker still exists.
 
         A directory is checked in every round, because Litestream would keep writing to an empty mount point
         and leave a gap in the real replica.
         """
-        is_due = time.monotonic() >= self._fence_due_s
+        is_due = time.monotonic() >= self._ownership_check_due_s
         for storage in reversed(self._replica.storages):
             if is_due or isinstance(storage, DirectoryStorage):
                 sessions = marked_sessions(storage)
@@ -194,7 +194,7 @@ class _Uploader:
                 if self._is_published and self.session not in sessions:
                     raise Mismatch(f"the replica has disappeared from {storage.url}")
         if is_due:
-            self._fence_due_s = time.monotonic() + limits.REPLICA_IDLE_FENCE_S
+            self._ownership_check_due_s = time.monotonic() + limits.REPLICA_IDLE_FENCE_S
 
     def _upload_databases(self, now_ms: int, *, is_last: bool) -> None:
         """Upload the changed databases, and then the log with the manifest.
@@ -211,7 +211,9 @@ class _Uploader:
         if _LEDGER in uploads:
             self._ledger_due_s = time.monotonic() + limits.REPLICA_LEDGER_SYNC_S
         if self.transactions != self._manifest_transactions or self._has_changed(LOG):
-            self._fence_due_s = min(self._fence_due_s, time.monotonic() + limits.REPLICA_FENCE_S)
+            self._ownership_check_due_s = min(
+                self._ownership_check_due_s, time.monotonic() + limits.REPLICA_FENCE_S
+            )
             write_manifest(self._paths[LOG], Manifest(now_ms, self.transactions))
             self._upload(LOG)
             self._manifest_transactions = dict(self.transactions)

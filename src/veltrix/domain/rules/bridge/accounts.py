@@ -53,7 +53,7 @@ def account_of(spec: EventSpec, registration: Registration) -> Account:
     """The account of any registration; an empty one if it costs nothing and has no money."""
     if registration.account is not UNSET:
         return registration.account
-    return derive_account(registration, lambda ticket: rates_of(spec.category(ticket.category)))
+    return derive_account(registration, lambda ticket: rates_of(spec.ticket_type(ticket.category)))
 
 
 def derive_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:

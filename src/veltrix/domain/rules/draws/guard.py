@@ -92,12 +92,12 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
     """Return why this change to a listed entry is forbidden, or None if it is allowed."""
     event = context.event_state
     if event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN:
-        is_changed = fact.reason != ERASURE and _content(after) != _content(before)
+        is_changed = fact.reason != ERASURE and _locked_fields(after) != _locked_fields(before)
         return "entries have closed" if is_changed else None
     if fact.reason == ADDRESS_CORRECTED and event.counters.held_mailboxes >= limits.DRAW_CORRECTIONS_MAX:
         return f"{limits.DRAW_CORRECTIONS_MAX} corrected addresses are not confirmed yet"
     for key in () if context.by_registrant else _ticket_types(after):
-        ticket_type = event.event.spec.category(key)
+        ticket_type = event.event.spec.ticket_type(key)
         if ticket_type is None or key in _ticket_types(before):
             continue
         if ticket_type.hidden or key in event.locked or not is_on_sale(context, ticket_type):
@@ -105,7 +105,7 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
     return None
 
 
-def _content(registration: Registration) -> tuple[object, ...]:
+def _locked_fields(registration: Registration) -> tuple[object, ...]:
     """Return the fields that are locked once entries close: the entrant and the tickets, but not payments."""
     tickets = [(ticket.category, ticket.box) for ticket in registration.active_tickets()]
     return registration.person, registration.holder, registration.box, tickets

@@ -43,7 +43,7 @@ def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
     code = None if body.access_code is None else find_code(spec, body.access_code)
     addons = [each.category for each in body.addons or ()]
     chosen = [*(body.prices or ()), *[None] * (len(body.categories) + len(addons))]
-    found = [spec.category(key) for key in (*body.categories, *addons)]
+    found = [spec.ticket_type(key) for key in (*body.categories, *addons)]
     return [
         price_with(code, category) if price_minor is None else price_minor
         for category, price_minor in zip(found, chosen, strict=False)

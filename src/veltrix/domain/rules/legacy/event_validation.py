@@ -83,7 +83,7 @@ def check_change(old: EventSpec, new: EventSpec, *, published: bool) -> list[Fau
         Fault("pools", "pool_missing", {"given": pool.key}) for pool in old.pools if pool.key not in pools
     )
     for before in old.categories:
-        after = new.category(before.key)
+        after = new.ticket_type(before.key)
         if after is None:
             faults.append(Fault("categories", "category_missing", {"given": before.key}))
             continue
@@ -432,7 +432,7 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
             yield Fault("check_in_lists", "key_characters", {"given": each.key})
         yield from _check_text(f"{name}.title", each.title, limits.TEXT_MAX_CHARS)
         for key in each.categories:
-            if spec.category(key) is None:
+            if spec.ticket_type(key) is None:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
         if not 0 <= each.times <= limits.CHECK_INS_PER_TICKET_MAX:
             yield Fault(

@@ -165,7 +165,7 @@ def _undecided(
 
 def _parts(spec: EventSpec, seat: Ticket, price_minor: int, language: str) -> list[InvoiceLine]:
     """A seat's lines: one, or one for each part with a tax rate of its own. They add up to its price."""
-    category = spec.category(seat.category)
+    category = spec.ticket_type(seat.category)
     if category is None:
         return [InvoiceLine(seat.category, seat.category, (seat.number,), price_minor)]
     title = category.title.best(language)

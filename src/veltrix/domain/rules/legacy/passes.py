@@ -33,7 +33,7 @@ _MONTHS: Final = 12
 
 def terms_of(spec: EventSpec, seat: Ticket) -> PassTerms | None:
     """What a ticket offers as a card; None if it is none."""
-    category = spec.category(seat.category)
+    category = spec.ticket_type(seat.category)
     return None if category is None or seat.addon is not UNSET else category.card
 
 

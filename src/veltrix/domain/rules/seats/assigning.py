@@ -37,7 +37,7 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
     changed: dict[int, Ticket] = {}
     tickets, pools, kept_seats = [], [], []
     for ticket in after.tickets():
-        pool = occupancy.hall.pool_of(spec.category(ticket.category)) if occupancy else None
+        pool = occupancy.hall.pool_of(spec.ticket_type(ticket.category)) if occupancy else None
         previous = previously_seated.get(ticket.number)
         if occupancy is None or pool is None:
             if ticket.spot:

@@ -28,7 +28,7 @@ def change_seats(context: Context, body: ChangeSeats) -> Decided:
     )
     if context.by_registrant and not may_choose:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer changes these spots")
-    wanted, current = dict(zip(body.seats, body.spots, strict=False)), registration.spots()
+    wanted, current = dict(zip(body.seats, body.spots, strict=False)), registration.reserved_seats()
     if occupancy is None or len(wanted) != len(body.seats) or not wanted.keys() <= current.keys():
         return refused(Refusal.UNKNOWN_SEAT, "each ticket must have a spot, and be named once")
     moves = {number: key for number, key in wanted.items() if key != current[number]}

@@ -26,7 +26,7 @@ SELLER = {
 }
 
 
-async def invoice(shop, buyer):
+async def request_invoice_number(shop, buyer):
     await shop.platform.organizer.put("/v1/invoice-details", json=SELLER)
     response = await shop.platform.public.post(f"/v1/registrations/{buyer.link}/invoices", json={})
     assert response.status_code == 200, response.text
@@ -59,12 +59,12 @@ async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, k
     async with restorable_shop(provider) as shop:
         live = await shop.connect(key)
         kept, refunded = await shop.buy("Kept"), await shop.buy("Refunded")
-        assert (await invoice(shop, refunded)).startswith("PRACTICE")
+        assert (await request_invoice_number(shop, refunded)).startswith("PRACTICE")
         test, shop.double = shop.double, live
         await shop.save_account()
         await shop.cancel(refunded)
         assert test.payments[refunded.page].refunded == test.units(2000)
-        assert (await invoice(shop, await shop.buy("Ada"))).endswith("0001")
+        assert (await request_invoice_number(shop, await shop.buy("Ada"))).endswith("0001")
         books = await shop.books(MARCH)
         assert balance(books) == {"Payments": 25, "Fees": -fee, "Closing": 25 - fee}
         assert (
@@ -90,7 +90,7 @@ async def test_real_money_in_a_test_order_is_booked_and_invoiced():
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=1000)
-        assert (await invoice(shop, ada)).endswith("0001")
+        assert (await request_invoice_number(shop, ada)).endswith("0001")
         assert (
             [tax["total_minor"] for tax in (await shop.books(MARCH)).job["taxes"]]
             == [await cash_minor(shop)]
@@ -104,7 +104,7 @@ async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_mont
     """The closed month stays as it was, and the invoice gets a credit note."""
     async with restorable_shop() as shop:
         test_buyer = await shop.buy("Trial")
-        await invoice(shop, test_buyer)
+        await request_invoice_number(shop, test_buyer)
         if history == "refunded":
             await shop.cancel(test_buyer)
         elif history != "paid":
@@ -188,7 +188,7 @@ async def test_the_order_page_marks_test_money():
         real = await shop.buy("Ada")
         await shop.connect("rk_test_1")
         test_buyer = await shop.buy("Trial")
-        await invoice(shop, test_buyer)
+        await request_invoice_number(shop, test_buyer)
         page = await shop.console(f"/people/{test_buyer.id}")
         assert ("no real money" in page, "two decimals" in page) == (True, False)
         assert "no real money" not in await shop.console(f"/people/{real.id}")

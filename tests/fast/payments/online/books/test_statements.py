@@ -29,14 +29,14 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
     """
     async with restorable_shop(provider) as shop:
         double = shop.double
-        double.move("charge", double.units(10_000))
+        double.record_transaction("charge", double.units(10_000))
         double.moved[0].at_s, double.listed = 1, 2
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         await shop.cancel(ada)
         double.dispute(bo.page)
         await shop.settle()
         await shop.skip_days(2)
-        double.move("charge", double.units(1200), double.units(100))
+        double.record_transaction("charge", double.units(1200), double.units(100))
         await shop.skip_days(30)
         double.pay_out("EUR")
         march, closing = await shop.books(MARCH), 116 - fees
@@ -186,7 +186,7 @@ async def test_reserve_is_not_booked_as_a_fee():
         await shop.buy("Ada")
         shop.double.moved[0].reserve = Decimal(10)
         await shop.skip_days(30)
-        shop.double.move("reserve_release", Decimal(10))
+        shop.double.record_transaction("reserve_release", Decimal(10))
         assert balance(await shop.books(MARCH)) == {
             "Payments": 25,
             "Fees": -0.01,

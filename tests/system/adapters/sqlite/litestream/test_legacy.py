@@ -31,8 +31,8 @@ from veltrix.domain import limits
 from veltrix.ops.restoring.download import download_latest
 from veltrix.ports.errors import Unavailable
 
-LARGE = 1 << 20
-YEARS_S = 1e9
+LARGE_WRITE_BYTES = 1 << 20
+NEVER_S = 1e9
 
 
 class FaultyProxy:
@@ -50,7 +50,7 @@ class FaultyProxy:
         with closing(writer), suppress(OSError):
             while chunk := await reader.read(1 << 16):
                 sent += len(chunk) if self.fault else 0
-                if self.fault and sent > LARGE // 4:
+                if self.fault and sent > LARGE_WRITE_BYTES // 4:
                     fault, self.fault, sent = self.fault, None, 0
                     fault()
                 writer.write(chunk)
@@ -70,7 +70,7 @@ class ReplicatedLog:
             name: ReplicatedFile(self.log.with_name(name), storage, checkpoint_pages=50)
             for name in (LOG, "documents.db")
         }
-        self.replica = Replica(files, retention_s=YEARS_S)
+        self.replica = Replica(files, retention_s=NEVER_S)
         self.log.parent.mkdir()
         with closing(sqlite3.connect(files["documents.db"].path)) as documents:
             documents.execute("PRAGMA journal_mode = WAL")
@@ -140,7 +140,7 @@ def accepts_uploads(storage):
     """Try an upload, because SeaweedFS can refuse uploads just after starting."""
     with suppress(Unavailable):
         storage.prepare("", is_new=True)
-        storage.write("probe", bytes(LARGE))
+        storage.write("probe", bytes(LARGE_WRITE_BYTES))
         return True
 
 
@@ -164,8 +164,8 @@ async def replica(server, tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", path_with_old_litestream())
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_RETRY_S", 0.1)
-    monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", YEARS_S)
-    monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", YEARS_S / 100)
+    monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", NEVER_S)
+    monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", NEVER_S / 100)
     login = {
         "password": variables["VELTRIX_REPLICA_PASSWORD"],
         "host-key": f"127.0.0.1 {variables['VELTRIX_REPLICA_HOST_KEY']}",
@@ -201,7 +201,7 @@ async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
     litestream = replica.replica.litestream(Session())
     with ExitStack() as stack:
         guard = GuardedCheckpoints(litestream, stack)
-        replica.write(LARGE)
+        replica.write(LARGE_WRITE_BYTES)
         with litestream.daemon(guard) as daemon:
             pending.append(guard.is_snapshot_pending(daemon, LOG))
             replica.network.fault = restart_during_the_snapshot
@@ -221,7 +221,7 @@ async def test_a_lost_connection_leaves_no_gap(replica):
         await replica.replicate_a_write(replicator)
         await until(lambda: replica.has_complete(SNAPSHOT), "the snapshot")
         replica.network.fault = disconnect
-        replica.write(LARGE)
+        replica.write(LARGE_WRITE_BYTES)
         await replica.replicate_a_write(replicator)
     assert replica.network.fault is None
     assert replica.has_complete(0)

@@ -28,7 +28,12 @@ from veltrix.domain import limits
 from veltrix.ops.restoring.download import download_latest
 from veltrix.ports.errors import Unavailable
 
-FILES = {"log.db": 50, "ledger.db": 50, "documents.db": 50, "vault.db": limits.REPLICA_VAULT_WAL_PAGES}
+CHECKPOINT_PAGES_BY_FILE = {
+    "log.db": 50,
+    "ledger.db": 50,
+    "documents.db": 50,
+    "vault.db": limits.REPLICA_VAULT_WAL_PAGES,
+}
 
 
 both_versions = pytest.mark.parametrize("replica", ["current", "0.5.10"], indirect=True)
@@ -50,7 +55,10 @@ async def replica(request, tmp_path, monkeypatch):
 
 def replica_in(directory):
     storage = DirectoryStorage(str(directory.with_name("replica")))
-    files = {name: ReplicatedFile(directory / name, storage, pages) for name, pages in FILES.items()}
+    files = {
+        name: ReplicatedFile(directory / name, storage, pages)
+        for name, pages in CHECKPOINT_PAGES_BY_FILE.items()
+    }
     return Replica(files, retention_s=1)
 
 

@@ -31,7 +31,7 @@ def choice_refused(context: Context, body: Register) -> Decided | None:
     if body.addons is not UNSET:
         wanted = (*wanted, *(addon.category for addon in body.addons))
     for key in wanted:
-        category = spec.category(key)
+        category = spec.ticket_type(key)
         if category is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
         if context.by_registrant and not on_sale(context, category):
@@ -67,7 +67,7 @@ def _conflicts(context: Context, body: Register) -> Iterator[str]:
 def addon_conflict(context: Context, ticket: str, others: Sequence[str], key: str) -> str | None:
     """Why a ticket of category `ticket` that has these other add-ons cannot have this one, if so."""
     spec = context.event.spec
-    category = spec.category(key)
+    category = spec.ticket_type(key)
     if category is None or not category.adds_to(ticket):
         return f"{key!r} is not an add-on to {ticket!r}"
     if key in others:
@@ -75,7 +75,7 @@ def addon_conflict(context: Context, ticket: str, others: Sequence[str], key: st
     if len(others) >= limits.ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
     for other in others:
-        known = spec.category(other)
+        known = spec.ticket_type(other)
         if category.group is not None and known is not None and known.group == category.group:
             return f"{key!r} and {other!r} cannot be chosen together"
     return None
@@ -93,7 +93,7 @@ def move_conflict(context: Context, found: Registration, seat: Ticket, key: str)
         return f"{key!r} is an add-on, and the seat is a ticket"
     spec = context.event.spec
     for each in addon_seats(found, seat.number):
-        category = spec.category(each.category)
+        category = spec.ticket_type(each.category)
         if category is not None and not category.adds_to(key):
             return f"the ticket has add-on {each.category!r}, which does not go with {key!r}"
     return None
@@ -110,7 +110,7 @@ def is_addon_to(seat: Ticket, ticket: int) -> bool:
 
 
 def _is_ticket(context: Context, key: str) -> bool:
-    category = context.event.spec.category(key)
+    category = context.event.spec.ticket_type(key)
     return category is not None and category.addon_to is None
 
 
@@ -120,7 +120,7 @@ def chosen_addons(
     """The seats of new add-ons. They take places from `free`; None while the tickets wait themselves."""
     spec = context.event.spec
     for number, chosen in enumerate(addons_of(body), context.event_state.next_seat + len(tickets)):
-        category = spec.category(chosen.category)
+        category = spec.ticket_type(chosen.category)
         assert category is not None, "an unknown category is refused"
         need = context.event_state.need_of((category.key,))
         status = addon_status(context, need, free)

@@ -94,7 +94,7 @@ def ticket_code(context: Context, ticket: Ticket) -> AccessCode | None:
 
 def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decided | None:
     """Why a seat of this category cannot be had by somebody who is registered already, with this code."""
-    category = context.event.spec.category(key)
+    category = context.event.spec.ticket_type(key)
     if category is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
     if not context.by_registrant:
@@ -124,7 +124,7 @@ def party_refused(context: Context, body: Register) -> Decided | None:
     spec = context.event.spec
     off_sale: str | None = None
     for key in body.categories:
-        category = spec.category(key)
+        category = spec.ticket_type(key)
         if category is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
         if context.by_registrant and not on_sale(context, category):

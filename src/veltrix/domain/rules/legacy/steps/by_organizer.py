@@ -101,7 +101,7 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
-    category = context.event.spec.category(body.category)
+    category = context.event.spec.ticket_type(body.category)
     if category is None or category.addon_to is not None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
     if len(found.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:

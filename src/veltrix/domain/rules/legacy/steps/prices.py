@@ -20,7 +20,7 @@ CHOSEN_PRICES: Final = 7
 def price_refused(context: Context, body: Register) -> Decided | None:
     """Why a price that somebody chose is not accepted. Organizers are not bound by the minimum."""
     for key, price_minor in zip(body.categories, _chosen(context, body), strict=False):
-        category = context.event.spec.category(key)
+        category = context.event.spec.ticket_type(key)
         if price_minor is None or category is None:
             continue
         if category.minimum_minor is None:

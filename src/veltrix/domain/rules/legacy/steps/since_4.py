@@ -233,7 +233,7 @@ def _new_addon(
 ) -> Ticket:
     """The seat of a new add-on. A ticket that had this add-on before gets the same seat again, so that a
     registration cannot grow without end. A seat of which something was kept stays as it is."""
-    category = context.event.spec.category(key)
+    category = context.event.spec.ticket_type(key)
     assert category is not None, "an unknown category is refused"
     numbers = [
         seat.number
@@ -332,7 +332,7 @@ def _moved(
 ) -> Ticket | Decided:
     """The seat in its new category, or why it cannot have a place there."""
     event, spec = context.event_state, context.event.spec
-    source, target = spec.category(seat.category), spec.category(key)
+    source, target = spec.ticket_type(seat.category), spec.ticket_type(key)
     assert source is not None
     assert target is not None
     moved = replace(seat, category=key, price_minor=price_with(code, target), currency=target.currency)

@@ -206,7 +206,7 @@ def move(context: Context, body: Move) -> Decided:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
     if context.by_registrant and seat.checked_in_ms is not None:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    target = context.event.spec.category(body.category)
+    target = context.event.spec.ticket_type(body.category)
     if target is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {body.category!r}")
     if context.by_registrant and not on_sale(context, target):
@@ -320,7 +320,7 @@ def _checked(
 
 
 def _room_to_move(context: Context, seat: Ticket, target: TicketType) -> bool:
-    source = context.event.spec.category(seat.category)
+    source = context.event.spec.ticket_type(seat.category)
     assert source is not None
     need = tuple((pool, 1) for pool in target.pools if pool not in source.pools)
     return fits(context.event_state, need) and not (need and must_queue(context.event_state, need))
@@ -332,7 +332,7 @@ def new_registration(context: Context, body: Register, status: RegistrationStatu
     seats: list[Ticket] = []
     if status is not RegistrationStatus.REFUSED:
         for number, key in enumerate(body.categories, context.event_state.next_seat):
-            category = event.spec.category(key)
+            category = event.spec.ticket_type(key)
             assert category is not None
             seats.append(Ticket(number, key, category.price_minor, category.currency))
     newcomer = Registration(

@@ -24,7 +24,7 @@ def price(amount_minor):
     return {"amount_minor": amount_minor, "currency": "EUR"}
 
 
-SHOP = {
+PAID_EVENT = {
     "pools": [{"key": "main", "capacity": 200}],
     "categories": [
         {"key": "std", "title": "Regular", "price": price(2500)},
@@ -35,23 +35,23 @@ SHOP = {
 }
 INA = ("Ina Berg", "ina@example.org")
 PAID, FREE = "paid_elsewhere", "free"
-FAMILY = [(*INA, [("std", None, PAID), ("std", "Jo Berg", PAID)])]
-ALONE = [(*INA, [("std", None, PAID)])]
-OWING = ("Eva Lind", "eva@example.org", [("std", None, None)])
-LISTS = {
+INA_AND_JO_PAID = [(*INA, [("std", None, PAID), ("std", "Jo Berg", PAID)])]
+INA_PAID = [(*INA, [("std", None, PAID)])]
+EVA_UNPAID = ("Eva Lind", "eva@example.org", [("std", None, None)])
+SAMPLE_EXPORTS = {
     "Eventbrite": (
         """Order #,First Name,Last Name,Email,Quantity,Ticket Type,Attendee #,Total Paid,Attendee Status
         1,Ina,Berg,ina@example.org,1,Regular,5001,27.10,Attending
         2,Tom,Wolf,tom@example.org,1,Regular,5002,27.10,Not Attending
         1,Jo,Berg,ina@example.org,1,Regular,5003,27.10,Checked In
         3,Eva,Lind,eva@example.org,1,VIP,5004,0.00,Attending""",
-        [*FAMILY, ("Eva Lind", "eva@example.org", [("vip", None, FREE)])],
+        [*INA_AND_JO_PAID, ("Eva Lind", "eva@example.org", [("vip", None, FREE)])],
     ),
     "Eventbrite with buyers": (
         """Order ID,Attendee first name,Attendee last name,Attendee email,Ticket quantity,Ticket type,Ticket price,Buyer first name,Buyer last name,Buyer email
         1,Info Requested,Info Requested,Info Requested,1,Regular,25.00,Ina,Berg,ina@example.org
         1,Jo,Berg,jo@example.org,1,Regular,25.00,Ina,Berg,ina@example.org""",
-        FAMILY,
+        INA_AND_JO_PAID,
     ),
     "pretix positions": (
         """Order code,Position ID,Status,Email,Product,Variation,Price,Attendee name,Attendee email,Invoice address name
@@ -59,7 +59,7 @@ LISTS = {
         AB3CD,2,paid,ina@example.org,Meal,,9.00,,,Ina Berg
         AB3CD,3,canceled,ina@example.org,Entry,VIP,60.00,Tom Wolf,,Ina Berg
         EF7GH,1,pending,eva@example.org,Entry,Regular,25.00,Eva Lind,,""",
-        [(*INA, [("std", "Jo Berg", PAID), ("meal", "Jo Berg", PAID)]), OWING],
+        [(*INA, [("std", "Jo Berg", PAID), ("meal", "Jo Berg", PAID)]), EVA_UNPAID],
     ),
     "pretix Bestellzeilen": (
         """Bestellnummer;Position;Status;E-Mail;Produkt;Preis;Name Teilnehmer*in;E-Mail Teilnehmer*in;Rechnungsadresse: Name
@@ -67,7 +67,7 @@ LISTS = {
         AB3CD;2;bezahlt;ina@example.org;Regular;25,00;Jo Berg;jo@example.org;
         XY3CD;1;abgelaufen;tom@example.org;Regular;25,00;Tom Wolf;;
         EF7GH;1;ausstehend;eva@example.org;Regular;25,00;;;Eva Lind""",
-        [*FAMILY, OWING],
+        [*INA_AND_JO_PAID, EVA_UNPAID],
     ),
     "pretix orders": (
         """Order code,Order total,Status,Email,Name,Positions
@@ -81,14 +81,14 @@ LISTS = {
         g2,Tom Wolf,Tom,Wolf,tom@example.org,declined,€0.00,t1,Regular
         g3,Uwe Ott,Uwe,Ott,uwe@example.org,invited,,,
         g4,Ali Can,Ali,Can,ali@example.org,pending_approval,,t1,Regular""",
-        ALONE,
+        INA_PAID,
     ),
     "Tito": (
         """Number,Ticket,Ticket Full Name,Ticket Email,Void Status,Price,Order Reference,Order Name,Order Email
         1,Regular,,,,25.0,K1,Ina Berg,ina@example.org
         2,Regular,Jo Berg,jo@example.org,,25.0,K1,Ina Berg,ina@example.org
         3,Regular,Tom Wolf,tom@example.org,voided,25.0,K1,Ina Berg,ina@example.org""",
-        FAMILY,
+        INA_AND_JO_PAID,
     ),
     "Meetup": (
         """Name\tUser ID\tRSVP\tGuests\tEmail
@@ -103,48 +103,48 @@ LISTS = {
         2,Tom Wolf,tom@example.org,Withdrawn,€25.00
         3,Uwe Ott,uwe@example.org,Pending,€25.00
         4,Eva Lind,eva@example.org,Awaiting payment,€25.00""",
-        [*ALONE, OWING],
+        [*INA_PAID, EVA_UNPAID],
     ),
     "HelloAsso": (
         """Référence commande;Statut de la commande;Nom participant;Prénom participant;Nom payeur;Prénom payeur;Email payeur;Billet;Tarif;Montant tarif
         71;Validé;Berg;Ina;Berg;Ina;ina@example.org;https://example.org/1;Regular;25,00
         71;Validé;Berg;Jo;Berg;Ina;ina@example.org;https://example.org/2;Regular;25,00
         72;Annulé;Wolf;Tom;Wolf;Tom;tom@example.org;https://example.org/3;Regular;25,00""",
-        FAMILY,
+        INA_AND_JO_PAID,
     ),
     "English club": (
         """Name,Email,Tickets,Price,Amount paid
         Ina Berg,ina@example.org,2,£50,£50
         Tom Wolf,tom@example.org,0,,
         Eva Lind,eva@example.org,1,£25,£10""",
-        [(*INA, [("std", None, PAID)] * 2), (*OWING[:2], [("std", None, "pay_later")])],
+        [(*INA, [("std", None, PAID)] * 2), (*EVA_UNPAID[:2], [("std", None, "pay_later")])],
     ),
     "German club": (
         """Name;Vorname;E-Mail;Status;Zusage;Bezahlt am
         Berg;Ina;ina@example.org;passiv;x;3.5.2031
         Wolf;Tom;tom@example.org;aktiv;;
         Lind;Eva;eva@example.org;aktiv;ja;""",
-        [*ALONE, OWING],
+        [*INA_PAID, EVA_UNPAID],
     ),
     "paying club": (
         """Name;E-Mail;Zahlung;Storniert
         Ina Berg;ina@example.org;bezahlt;nein
         Tom Wolf;tom@example.org;bezahlt;12.5.2031
         Eva Lind;eva@example.org;Überweisung;""",
-        [*ALONE, OWING],
+        [*INA_PAID, EVA_UNPAID],
     ),
     "French club": (
         """Nom;Prénom;Courriel;Statut;Payé
         Berg;Ina;ina@example.org;Inscrite;chèque
         Wolf;Tom;tom@example.org;Désisté;oui
         Lind;Eva;eva@example.org;Inscrite;non""",
-        [*ALONE, OWING],
+        [*INA_PAID, EVA_UNPAID],
     ),
 }
 
 
 def file_of(name):
-    return "\n".join(line.lstrip(" ") for line in LISTS[name][0].splitlines()).encode()
+    return "\n".join(line.lstrip(" ") for line in SAMPLE_EXPORTS[name][0].splitlines()).encode()
 
 
 async def list_registrations(platform, event):
@@ -159,13 +159,13 @@ def summary(registration):
     return registration["contact"]["name"], registration["contact"]["email"], seats
 
 
-@pytest.mark.parametrize("name", LISTS)
+@pytest.mark.parametrize("name", SAMPLE_EXPORTS)
 async def test_list_is_previewed_and_imported_as_expected(name):
     """Each skipped row has an explanation, and a second import adds nobody."""
-    expected = LISTS[name][1]
+    expected = SAMPLE_EXPORTS[name][1]
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         upload, job = await preview(platform, event, file_of(name))
         assert upload["product"] == ("" if name.endswith("club") else name.split()[0])
         rows = await report_of(platform, job)
@@ -185,7 +185,7 @@ async def test_list_is_previewed_and_imported_as_expected(name):
 
 async def test_attendee_number_column_is_not_mistaken_for_a_name():
     async with running_platform() as platform:
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         content = b"Guest #,Ticket #,First Name,Last Name,Email,Ticket\n7,8,Ina,Berg,ina@example.org,VIP\n"
         (row,), _ = await send(platform, event, content, query="?dry_run=true")
         assert row["person"] == {"name": INA[0], "email": INA[1], "tickets": [{"category": "vip"}]}
@@ -200,11 +200,11 @@ async def test_pretix_workbook_is_imported_from_its_positions_sheet():
     fees = [["Order code", "Status", "Email", "Fee type", "Price", "Invoice address name"]]
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         _, last_line = await send(platform, event, xlsx(orders, positions, fees), XLSX)
         assert last_line["file"]["product"] == "pretix"
         registrations = await list_registrations(platform, event)
-        assert list(map(summary, registrations)) == LISTS["pretix positions"][1]
+        assert list(map(summary, registrations)) == SAMPLE_EXPORTS["pretix positions"][1]
         assert registrations[0]["metadata"] == {"order_elsewhere": "AB3CD", "paid_elsewhere": "25.00 + 9.00"}
 
 
@@ -216,7 +216,7 @@ async def test_the_organizer_maps_unknown_tickets():
     )
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         upload, job = await preview(platform, event, content)
         assert upload["columns"][4]["unknown_tickets"] == ["VIP Regular", "Donation"]
         assert job["counts"] == {"refused": 1}
@@ -236,7 +236,7 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
     content = b"Name,Email,Ticket\nIna Berg,ina@example.org,std\nEva Lind,eva@example.org,std\n"
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP | {"pools": [{"key": "main", "capacity": 1}]})
+        event = await platform.open_event(**PAID_EVENT | {"pools": [{"key": "main", "capacity": 1}]})
         rows, _ = await send(platform, event, content, query=f"?arrangement={arrangement}")
         assert [row["status"] for row in rows] == ["confirmed", "waitlisted"]
         first, second = (f"/v1/registrations/{row['registration']}" for row in rows)
@@ -255,12 +255,12 @@ async def test_rules_10_refuse_only_the_rows_paid_elsewhere():
     """Version 10 of the business rules (release 0.7.0) has no arrangements, and could not read such a job."""
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         upload, problem = await preview(platform, event, file_of("Indico"), arrangement="pay_later")
         assert (upload["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
         _, report = await run_bulk_job(platform, (await preview(platform, event, file_of("Indico")))[1])
         assert "upgrade" in report[0]["explanation"]
-        assert list(map(summary, await list_registrations(platform, event))) == [OWING]
+        assert list(map(summary, await list_registrations(platform, event))) == [EVA_UNPAID]
 
 
 async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
@@ -268,7 +268,7 @@ async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP)
+        event = await platform.open_event(**PAID_EVENT)
         _, job = await preview(platform, event, file_of("Indico"))
         names = [row["name"] for row in await report_of(platform, job)]
         assert names == ["Ina Berg", "Tom Wolf", "Uwe Ott", "Eva Lind"]
@@ -287,7 +287,7 @@ async def test_each_attending_row_yields_one_ticket_even_if_imported_twice(seed)
     ]
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**SHOP, seats_per_registration=3)
+        event = await platform.open_event(**PAID_EVENT, seats_per_registration=3)
         random.shuffle(rows)
         content = delimited([["Order code", "Status", "Email", "Product", "Attendee name"], *rows]).encode()
         for _ in range(2):

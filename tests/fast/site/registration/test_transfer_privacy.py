@@ -15,7 +15,7 @@ from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.site.outline import Outline
-from tests.support.site.passing_on import ADA, BO, EVENT, WAYS, link_in, transfer_harness
+from tests.support.site.passing_on import ADA, BO, EVENT, TRANSFER_CASES, link_in, transfer_harness
 from veltrix.domain import limits
 from veltrix.schemas.personal_data import decrypt_payloads
 
@@ -33,7 +33,7 @@ async def pay_and_cancel_box_ticket(harness):
     return registration, link
 
 
-@pytest.mark.parametrize(("way", "by"), WAYS)
+@pytest.mark.parametrize(("way", "by"), TRANSFER_CASES)
 async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
     """Bo adds a supper, pays it and cancels everything. Each is notified of their own refund."""
     async with transfer_harness() as harness:

@@ -241,14 +241,14 @@ async def test_key_loading_misses_no_decision_that_is_indexed_meanwhile(
     event = await driver.create(event_spec(10_000))
     commands = [driver.register(event, f"p{number}") for number in range(30)]
     await driver.decide(*commands[:20])
-    await ledger._key_filters.read(ledger._snapshots)
+    await ledger._key_filters.reload(ledger._snapshots)
     await asyncio.sleep(0)  # loading has started and paused between two pages
     assert not ledger._key_filters._complete
     await driver.decide(*commands[20:])
     await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
     assert list(ledger._key_filters.commands_among(ids)) == ids
-    assert all(ledger._key_filters.holds(f"p{number}") for number in range(30))
+    assert all(ledger._key_filters.may_hold_registration(f"p{number}") for number in range(30))
 
 
 async def test_key_loading_misses_no_decision_made_during_another_takeover(ledger: SqliteLedger):
@@ -273,12 +273,12 @@ async def test_commands_are_decided_during_key_loading_and_close_leaves_no_task(
     event = await driver.create(event_spec(1_000))
     for _ in range(5):
         await driver.decide(*(driver.register(event) for _ in range(20)))
-    await ledger._key_filters.read(ledger._snapshots)
+    await ledger._key_filters.reload(ledger._snapshots)
     early = driver.register(event, "early")
     await driver.decide(early)
     await wait_until_keys_loaded(ledger)
     assert not ledger._key_filters.commands_among([driver.envelope(early.body).id])
     assert ledger._key_filters.commands_among([early.id]) == [early.id]
-    await ledger._key_filters.read(ledger._snapshots)
+    await ledger._key_filters.reload(ledger._snapshots)
     await ledger.close()
     assert asyncio.all_tasks() == {asyncio.current_task()}
