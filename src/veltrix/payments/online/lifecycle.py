@@ -301,7 +301,7 @@ class OnlinePayments:
         except OutcomeUnknown:
             value = deepcopy(record.value)
             value.attempt += 1
-            await self._store(record, value, now_ms + _SOON_MS)
+            await self._store(record, value, self._ports.clock.now_ms() + _SOON_MS)
             raise
         except TooManyRequests:  # the limit applies to all processes together
             self._throttle(organizer).slow_down()

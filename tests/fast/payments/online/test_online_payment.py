@@ -5,6 +5,8 @@
 `provider.lost` are the numbers of upcoming requests to refuse or to leave without a response.
 """
 
+import asyncio
+
 import pytest
 
 from tests.support.payments.refunds import wait_for_recorded_refund
@@ -27,6 +29,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online import lifecycle
 from veltrix.payments.online.records import Stage
+from veltrix.ports.errors import OutcomeUnknown
 from veltrix.texts import texts
 
 
@@ -547,3 +550,19 @@ async def test_transfer_offer_discloses_a_test_mode_ticket():
         assert offer.is_success, offer.text
         page = await platform.public.get(offer.json()["url"].partition("//")[2].partition("/")[2])
         assert "test tickets aren’t valid at the door" in page.text
+
+
+async def test_payment_is_not_due_again_immediately_after_a_provider_timeout(monkeypatch):
+    """Otherwise another process claims the payment before its backoff is stored."""
+
+    async def time_out(*_):
+        await asyncio.sleep(5)
+        raise OutcomeUnknown("no response")
+
+    async with online_shop() as (platform, provider, event):
+        _, link = await create_held_order(platform, event)
+        payment = await start_online_payment(platform, link)
+        payments = platform.service.features.online_payments
+        monkeypatch.setattr(provider, "look", time_out)
+        record = await payments.advance(await payments.records.get("acme", payment["id"]))
+        assert record.document.due_ms > platform.clock.now_ms()
