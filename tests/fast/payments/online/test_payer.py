@@ -272,7 +272,7 @@ async def test_mail_about_a_cancelled_date_does_not_suggest_asking_for_a_refund(
         cancelled = (await platform.service.base.event_cache.latest(events[0])).event
         text = mail_text(NoticeKind.EVENT_CANCELLED, stored, cancelled, platform.clock.now_ms())
         assert "ask for a refund" not in text
-        assert "you can also see there how you get your money back" in text
+        assert "you can also see there how you get your refund" in text
 
 
 def refund_deadline(page):
