@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Any, Final
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, platform_config
+from veltrix.domain import limits
 from veltrix.ports.paging import all_events
 
 if TYPE_CHECKING:
     from veltrix.config import Config
     from veltrix.ports.queries import EventView
-
-_PAGE: Final = 200
 
 app = typer.Typer(help="List events.", no_args_is_help=True)
 
@@ -73,7 +72,7 @@ def _events(config: Config, organizer: str | None) -> list[EventView]:
     async def read() -> list[EventView]:
         views: list[EventView] = []
         async with opened_trace_stores(config) as (_, queries, _, _):
-            for name in [organizer] if organizer else await queries.organizers(_PAGE):
+            for name in [organizer] if organizer else await queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
                 views += [view async for view in all_events(queries, name)]
         return views
 

@@ -682,7 +682,7 @@ PASSKEY_ANSWER_S: Final = 5 * 60
 SESSIONS_PER_MEMBER_MAX: Final = 50
 MEMBERS_PER_ORGANIZER_MAX: Final = 500
 EVENTS_PER_MEMBER_MAX: Final = 100
-ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks
+ORGANIZERS_SCANNED_MAX: Final = 100_000  # by background tasks and commands
 ORGANIZERS_OFFERED_MAX: Final = 50  # existing organizers that the first member can choose from
 API_KEYS_PER_ORGANIZER_MAX: Final = 100
 # -- branding, websites and public lists ---------------------------------------------------------

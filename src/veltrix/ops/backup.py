@@ -36,6 +36,9 @@ MANIFEST_FILE: Final = "backup.json"
 MASTER_KEY: Final = "master.key"
 VAULT: Final = "vault.db"
 INCOMPLETE: Final = ".incomplete"
+_FAILED_AUDIT: Final = "audit-failed"
+"""The file with the error of a failed audit. Until an audit passes, it stays in the data directory and is
+copied to each backup, because an unaudited copy has the same fault."""
 _NAME_FORMAT: Final = "%Y-%m-%dT%H-%M-%SZ"
 _NAME_PATTERN: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 _BACKUP_DURATION_MAX_S: Final = 24 * 3600.0
@@ -90,7 +93,8 @@ async def back_up(
     failure = "it was interrupted"
     try:
         report = await _back_up(config, parent, keys, keep, step, audited=audited)
-        failure = "" if report.passed else "the ledger does not match the log; run veltrix audit"
+        marker = report.directory / _FAILED_AUDIT
+        failure = marker.read_text("utf-8") if marker.exists() else ""
     except Exception as error:
         failure = str(error) or type(error).__name__
         raise
@@ -124,11 +128,11 @@ async def _back_up(
             for directory in created:
                 shutil.rmtree(directory, ignore_errors=True)
             raise
-    if report is None or report.passed:
-        record_latest_backup(config.data.directory, created[-1].absolute())
     removed = 0
-    if keep is not None and (report is None or report.passed):
-        removed = _remove_old(parents, keep)
+    if not (created[-1] / _FAILED_AUDIT).exists():
+        record_latest_backup(config.data.directory, created[-1].absolute())
+        if keep is not None:
+            removed = _remove_old(parents, keep)
     size = sum(
         file.stat().st_size for directory in created for file in directory.rglob("*") if file.is_file()
     )
@@ -182,14 +186,21 @@ async def _copy_and_audit(
             continue  # the recipient's data was erased meanwhile
         except OSError as error:
             raise Unavailable(f"{copy} cannot be written: {error.strerror}") from error
-    report = None
+    report, marker = None, data / _FAILED_AUDIT
     if audited:
         for source, target in zip(sources, targets, strict=True):
             if await is_damaged(target):
                 if await is_damaged(source):
+                    write_durably(marker, str(damaged(source)).encode(errors="replace"))
                     raise damaged(source)
                 raise Unavailable(f"the copy of {source} is damaged; check the disk of {target.parents[1]}")
         report = await _audit_copy(directory, step)
+        if report.passed:
+            marker.unlink(missing_ok=True)
+        else:
+            write_durably(marker, b"the ledger does not match the log; run veltrix audit")
+    if marker.exists():
+        copy_file(marker, directory / _FAILED_AUDIT)
     _write_manifest(directory, targets)
     return report
 
@@ -300,9 +311,11 @@ def _in_use(directory: Path) -> bool:
 
 
 def _remove_old(parents: list[Path], keep: int) -> int:
-    """Remove the oldest backups, and their keys."""
+    """Remove the backups that are older than the last `keep` good ones, and their keys."""
     complete = [name for name, directory in _backups(parents[-1]) if (directory / MANIFEST_FILE).is_file()]
-    old = complete[:-keep]
+    good = [name for name in complete if not (parents[-1] / name / _FAILED_AUDIT).exists()]
+    oldest_kept = min(good[-keep:], default="")
+    old = [name for name in complete if name < oldest_kept]
     for name in old:
         _remove(parents, name)
     return len(old)

@@ -21,6 +21,7 @@ def test_curl_substitute_parses_every_example(page):
     """The substitute runs the examples on machines without curl."""
     # Join continued lines, and take each command's arguments up to a pipe or redirection.
     commands = _COMMAND.findall("".join(block.text for block in examples(page)).replace("\\\n", " "))
+    assert commands
     for command in commands:
         # Strip a here-document or closing shell syntax. `parse_args` fails on an unsupported option.
         curl.parser().parse_args(shlex.split(re.sub(r"<<'END'.*|\)$|; }$", "", command.strip())))

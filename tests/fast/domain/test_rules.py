@@ -413,9 +413,10 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
     """The same command at the same log time makes the same ids on every replay."""
     event_ids = []
     for _ in range(2):
-        partition = Partition()
-        envelope: Envelope = partition.envelope(commands.CreateEvent(event_spec(), "key_hash"))
-        event_ids.append(judge(partition.state, envelope, 0, partition.now_ms).decision.event)
+        replay = under_rules(partition.state.rules_version)
+        envelope: Envelope = replay.envelope(commands.CreateEvent(event_spec(), "key_hash"))
+        judgement = judge(replay.state, envelope, replay.state.next_offset, replay.now_ms)
+        event_ids.append(judgement.decision.event)
     assert event_ids[0] == event_ids[1]
     assert event_ids[0].startswith(f"evt_{partition.now_ms:012x}0000")
 

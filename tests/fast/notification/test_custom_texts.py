@@ -12,6 +12,7 @@ from dataclasses import replace
 from email import policy
 from email.header import decode_header, make_header
 from email.parser import BytesParser
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -28,6 +29,8 @@ from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.custom_text_language import TemplateFault, compile_template
 from veltrix.notification.mail.custom_text_language import rendered as said
 from veltrix.notification.mail.custom_texts import TEMPLATE_VOCABULARY, CustomText, CustomTextCache, samples
+from veltrix.notification.mail.messages import MessageTexts, message_text
+from veltrix.notification.mail.mime import blank
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.ports.notification.previews import Draft, Letter
@@ -288,3 +291,33 @@ def test_paragraphs_of_a_right_to_left_text_have_their_direction(kind):
     previews = TemplatePreviews(SENDER, TEXTS)
     assert '<p dir="auto"' in previews.preview(Draft(kind, "he", "Subject", "להתראות"), None).html
     assert "dir=" not in previews.preview(Draft(kind, "en", "Subject", "See you"), None).html
+
+
+@pytest.mark.parametrize("source", ["Do not unsubscribe.", "Hi {# unsubscribe #}", "{#top} {{unsubscribe}}"])
+def test_message_has_exactly_one_unsubscribe_link(source):
+    message = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source))
+    _, text, _ = message.with_blanks(next(samples(NoticeKind.MESSAGE)))
+    assert text.count(blank("unsubscribe")) == 1
+
+
+async def test_full_cache_keeps_the_templates_of_the_current_batch(monkeypatch):
+    monkeypatch.setattr("veltrix.notification.mail.custom_texts._ORGANIZERS_MAX", 2)
+    cache, _ = await custom_texts(template("en", "Mine"))
+    await cache.prepare(["second"])
+    await cache.prepare([ORGANIZER, "third"])
+    assert subject_for(cache, ADA) == "Mine"
+    await cache.prepare(["fourth"])
+    assert subject_for(cache, ADA) != "Mine", "the cache is bounded"
+
+
+async def test_full_cache_keeps_the_messages_of_the_current_batch():
+    """A message that is missing from the cache counts as stopped, so its mails would be dropped."""
+    notices: list[Any] = [
+        SimpleNamespace(seq=seq, organizer=ORGANIZER, kind=NoticeKind.MESSAGE)
+        for seq in range(1, limits.MESSAGES_CACHED + 3)
+    ]
+    cache = MessageTexts()
+    await cache.prepare(notices)
+    assert len(cache._by_seq) == len(notices)
+    await cache.prepare(notices[:1])
+    assert len(cache._by_seq) == limits.MESSAGES_CACHED

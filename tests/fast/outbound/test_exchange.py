@@ -6,7 +6,6 @@ A local server sends canned bytes. The second argument of `send` is a timeout in
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import asynccontextmanager
 
 import pytest
@@ -18,7 +17,6 @@ from veltrix.domain import limits
 from veltrix.outbound.exchange import ClientResponse, Exchange, NoResponse
 
 REQUEST = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}"
-Talk = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 @asynccontextmanager

@@ -215,6 +215,12 @@ async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
             await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "20"})
             stored = (await platform.organizer.get(f"/v1/events/{event}")).json()
             assert stored["unpaid_limit"] == {"network_percent": 80, "mailbox_seats": 20}
+            settings = f"/console/events/{event}/settings"
+            assert "always allowed" not in await member.open(f"{settings}/unpaid")
+            await member.send({"limits_unpaid": "1", "network_percent": "80", "mailbox_seats": "1"})
+            order_size = stored["seats_per_registration"]
+            assert f"At most {order_size} per e-mail" in await member.open(f"{settings}/advanced")
+            assert f"{order_size} are always allowed" in await member.open(f"{settings}/unpaid")
 
 
 async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):

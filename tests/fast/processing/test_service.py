@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -517,10 +516,12 @@ async def test_service_reports_the_usage_of_the_fullest_relay_buffer(monkeypatch
     assert used() == 0
 
 
-async def test_service_runs_the_ticker_repeatedly():
+async def test_service_runs_the_ticker_repeatedly_until_stopped():
     harness = ProcessingHarness()
     service = harness.service(tick_interval_s=0.0)
     await service.start()
     await harness.signals.until(lambda: len(harness.signals.of("ticked")) >= 3)
     await stop_promptly(service)
-    assert replace(service).tick_interval_s == 0.0
+    ticks_at_stop = len(harness.signals.of("ticked"))
+    await asyncio.sleep(0.05)
+    assert len(harness.signals.of("ticked")) == ticks_at_stop

@@ -11,14 +11,16 @@ import asyncio
 from tests.support.platform import fast_settings, running_platform, until
 
 
-async def test_lowered_rate_limit_applies_to_the_next_request():
+async def test_rate_limit_can_be_lowered_and_restored_while_running():
     async with running_platform() as platform:
         assert (await platform.organizer.get("/v1/events")).status_code == 200
-        platform.service.reconfigure(fast_settings(rate_per_address_per_s=0.001, rate_burst_per_address=1))
+        await asyncio.sleep(1)  # the bucket is full again
+        platform.service.reconfigure(fast_settings(rate_per_address_per_s=0.1, rate_burst_per_address=1))
         statuses = [(await platform.organizer.get("/v1/events")).status_code for _ in range(3)]
         assert statuses == [200, 429, 429]
         platform.service.reconfigure(fast_settings())
-        await until(lambda: platform.service.settings.rate_burst_per_address > 1)
+        await asyncio.sleep(10)  # the lowered limit would now allow only one request
+        assert [(await platform.organizer.get("/v1/events")).status_code for _ in range(3)] == [200] * 3
 
 
 async def test_changed_wait_limits_apply_only_to_new_requests():

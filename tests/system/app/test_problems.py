@@ -29,7 +29,7 @@ from tests.support.observability.troubles import FaultInjectingShop, FaultyStrip
 from tests.support.serving import served_app
 from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.adapters.system import SystemClock, SystemEntropy
-from veltrix.app.problems.storage import LATEST_BACKUP
+from veltrix.app.problems.storage import FAILED_BACKUP, LATEST_BACKUP
 from veltrix.app.serving import serve
 from veltrix.cli.common.options import configured
 from veltrix.cli.top.problems import problems
@@ -37,6 +37,7 @@ from veltrix.cli.top.scraping import fetch
 from veltrix.config import Loaded
 from veltrix.domain import limits
 from veltrix.observability.problems import ProblemKind
+from veltrix.ops.audit import AuditReport
 from veltrix.ops.backup import back_up
 from veltrix.ops.doctor import DoctorOptions, examine_all
 from veltrix.ops.findings import State
@@ -306,3 +307,23 @@ async def test_alert_check_names_the_failing_destination_without_its_url(machine
         ("alerts.chat_url", State.FAILED, "the server answered 404"),
         ("alerts.mail_to", State.OK, "a test alert was accepted"),
     ]
+
+
+async def test_backups_count_as_failed_from_a_failed_audit_until_one_passes(machine, tmp_path):
+    parent = tmp_path / "backups"
+
+    async def new_backup(*, audited=True):
+        return (await back_up(machine.config, parent, None, 2, lambda *_: None, audited=audited)).directory
+
+    good = await new_backup()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(AuditReport, "passed", False)
+        await new_backup()
+    await new_backup(audited=False)
+    assert "does not match the log" in (machine.data / FAILED_BACKUP).read_text()
+    assert (machine.data / LATEST_BACKUP).read_text() == f"{good}\n"
+    repaired = await new_backup()
+    assert not (machine.data / FAILED_BACKUP).exists()
+    assert good.exists()
+    newest = await new_backup(audited=False)
+    assert set(parent.iterdir()) == {repaired, newest}

@@ -56,7 +56,7 @@ class StorageChecks:
             yield Diagnosis(
                 ProblemKind.BACKUP_FAILED,
                 f"the last backup failed: {error}",
-                "remove the cause, and run veltrix backup again",
+                "remove the cause, and run veltrix backup again, without --no-audit",
             )
 
     async def _old_backup(self) -> AsyncIterator[Diagnosis]:

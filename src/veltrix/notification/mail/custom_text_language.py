@@ -88,6 +88,13 @@ def compile_template(field: str, source: str, vocabulary: Vocabulary, *, html: b
         raise TemplateFault(field, "template_unreadable", reason=error) from None
 
 
+def variables_in(source: str) -> set[str]:
+    """Return the names of the variables in a valid template."""
+    environment = _environment(autoescape=False)
+    tree = environment.parse(_with_open_comments_as_text(environment, source))
+    return {node.name for node in tree.find_all(nodes.Name)}
+
+
 def _with_open_comments_as_text(environment: ImmutableSandboxedEnvironment, source: str) -> str:
     """Escape each `{#` that is never closed, so that Markdown's `{#anchor}` is not read as a comment."""
     try:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 from html import escape
 from typing import Any, Final
 
@@ -27,6 +28,7 @@ from veltrix.notification.mail.custom_text_language import (
     Vocabulary,
     compile_template,
     rendered,
+    variables_in,
 )
 from veltrix.notification.mail.mime import CLOSE, OPEN, EncodedTemplate, blank, clean
 from veltrix.observability.logging import get_logger
@@ -147,15 +149,11 @@ class CustomText:
                 raise TemplateFault("html", "mail_html", given=rejected.group(0).strip())
             self._html = compile_template("html", draft.html, TEMPLATE_VOCABULARY, html=True)
 
-    @property
+    @cached_property
     def used(self) -> frozenset[str]:
         """The personal variables that both the plain text and the HTML use."""
         sources = self.draft.text, self.draft.html or self.draft.text
-        return frozenset(
-            name
-            for name in TEMPLATE_VOCABULARY.personal
-            if all(re.search(rf"\b{name}\b", source) for source in sources)
-        )
+        return TEMPLATE_VOCABULARY.personal.intersection(*map(variables_in, sources))
 
     def try_out(self) -> None:
         """Render the text with sample values for every variant of its kind. Raises `TemplateFault`."""
@@ -212,14 +210,12 @@ class CustomTextCache:
         if self._notification_settings is None:
             return
         revision = await self._notification_settings.revision()
-        if revision != self._revision:
+        needed = set(organizers)
+        if revision != self._revision or len(needed.union(self._by_organizer)) > _ORGANIZERS_MAX:
             self._by_organizer.clear()
             self._lookups.clear()
             self._revision = revision
-        for organizer in set(organizers) - self._by_organizer.keys():
-            if len(self._by_organizer) >= _ORGANIZERS_MAX:
-                self._by_organizer.clear()
-                self._lookups.clear()
+        for organizer in needed - self._by_organizer.keys():
             self._by_organizer[organizer] = {
                 (template.kind, template.locale.lower()): template
                 for template in await self._notification_settings.templates(organizer)

@@ -87,9 +87,9 @@ class MessageTexts:
             message = self._by_seq.pop(seq, None)
             if message is None or message.payload != payload:
                 message = self._decrypt(organizer, payload)
-            if len(self._by_seq) >= limits.MESSAGES_CACHED:
-                del self._by_seq[next(iter(self._by_seq))]
             self._by_seq[seq] = message
+        while len(self._by_seq) > max(limits.MESSAGES_CACHED, len(organizers)):  # the whole batch must stay
+            del self._by_seq[next(iter(self._by_seq))]
 
     def stop_reason(self, notice: Notice, now_ms: int) -> str:
         """Return why the notice's message must no longer be sent, or an empty string."""

@@ -44,6 +44,14 @@ class ItemResult(msgspec.Struct, array_like=True):
     row: int = 0
     explanation: str = ""
 
+    def matches(self, result_filter: frozenset[str]) -> bool:
+        """Return whether the filter selects this result. An empty filter selects all."""
+        return (
+            not result_filter
+            or self.result in result_filter
+            or bool(self.explanation and EXPLAINED in result_filter)
+        )
+
 
 class ListedTicket(msgspec.Struct, omit_defaults=True):
     """A ticket of an imported row, with the name and address of its attendee if that is not the contact."""
@@ -243,11 +251,7 @@ class JobReports:
             if len(page) == limit:
                 next_cursor = encode_cursor("report", cursor_scope, number)
                 break
-            if (
-                not result_filter
-                or result.result in result_filter
-                or (result.explanation and EXPLAINED in result_filter)
-            ):
+            if result.matches(result_filter):
                 page.append(result)
         return json_response(ReportPage(await self._rows_with_contacts(record, page), next_cursor))
 
@@ -264,7 +268,7 @@ class JobReports:
         """Yield the rows of a downloadable report, page by page."""
         page: list[ItemResult] = []
         async for _, result in self.results(record):
-            if not result_filter or result.result in result_filter:
+            if result.matches(result_filter):
                 page.append(result)
             if len(page) == limits.JOB_CHUNK:
                 yield await self._cells(record, page)

@@ -223,7 +223,9 @@ class OrderPageBuilder:
             else:
                 caption = validity(frozenset(registration.ticket_types_of(ticket.number))).words
             if len(tickets) > 1:
-                caption += " · " + self._text["ticket_of"].format(number=number, count=len(tickets))
+                has_gaps = tickets[-1].place > len(tickets)  # avoids "Ticket 3 of 2" after a cancellation
+                label = self._text["seat" if has_gaps else "ticket_of"]
+                caption += " · " + label.format(number=ticket.place, count=len(tickets))
             if number == 2:
                 cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
             cards.append(TicketCard(ticket, ticket.attendee or self._view.name, caption, cover))

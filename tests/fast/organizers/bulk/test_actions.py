@@ -108,6 +108,8 @@ async def test_refusal_is_reported_and_viewers_cannot_start_actions():
         finished_job, report = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"refused": 1}
         assert report[0]["explanation"] == "The event is cancelled"
+        csv = await platform.organizer.get(f"/v1/jobs/{job['id']}/report?format=excel&result=explained")
+        assert "The event is cancelled" in csv.text
         viewer = platform.client(await platform.new_key("read"))
         response = await viewer.post(f"/v1/events/{event}/actions", json={"action": "cancel"})
         assert response.status_code == 403

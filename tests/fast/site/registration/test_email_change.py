@@ -283,7 +283,7 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         seats = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
         created = (await platform.register(event, person("Ada") | {"seats": seats})).json()
         path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
-        assert "did not arrive" not in (await platform.public.get(path)).text
+        assert "didn’t arrive" not in (await platform.public.get(path)).text
         address = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
         bounce = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, created_ms=1)
         await platform.notification_settings.suppress([bounce])

@@ -61,9 +61,7 @@ async def test_phone_is_offered_its_own_wallet_and_other_devices_both():
                     for name, count in (("Ada", 1), ("Bob", 2))]  # fmt: skip
         for user_agent, expected in ((IPHONE, ["apple"]), (ANDROID, ["google"]), ("", ["apple", "google"])):
             phone = platform.client(**{"user-agent": user_agent})
-            assert (f"/r/{single_link}/wallet?" in (await phone.get(f"/r/{single_link}")).text) is bool(
-                expected
-            )
+            assert f"/r/{single_link}/wallet?" in (await phone.get(f"/r/{single_link}")).text
             page = (await phone.get(f"/r/{single_link}/tickets")).text
             assert [name for name in ("apple", "google") if f"{name}-wallet/" in page] == expected
             location = (await phone.get(f"/r/{single_link}/wallet?lang=en")).headers["location"]
@@ -102,3 +100,29 @@ async def test_day_ticket_shows_only_the_day_it_is_valid_for():
         assert await date_badges("mon", "tue") == [monday, tuesday]
         ((day, label),) = await date_badges("both")
         assert (day, label) == ("", "9 and 10 June 2031")
+
+
+async def test_no_wallet_is_offered_unless_one_is_configured():
+    async with running_platform() as platform:
+        link = (await platform.register(await platform.open_event())).json()["link"]
+        page = (await platform.public.get(f"/r/{link}")).text
+        assert f"/r/{link}/tickets?" in page
+        assert f"/r/{link}/wallet?" not in page
+
+
+@pytest.mark.parametrize("path", ["", "/tickets"])
+async def test_tickets_keep_their_numbers_after_a_partial_cancellation(path):
+    """Dialogs and mails name a ticket by its original position in the order."""
+    async with running_platform() as platform:
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
+        created = (await platform.register(event, person("Ada", 3))).json()
+        link, first = created["link"], created["registration"]["seats"][0]["number"]
+
+        async def labels() -> set[str]:
+            page = await platform.public.get(f"/r/{link}{path}")
+            return set(re.findall(r"ticket (\d(?: of \d)?)", page.text, re.IGNORECASE))
+
+        assert await labels() >= {"1 of 3", "2 of 3", "3 of 3"}
+        response = await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": first})
+        assert response.is_success
+        assert await labels() - {"1"} == {"2", "3"}  # the order page also lists the cancelled ticket

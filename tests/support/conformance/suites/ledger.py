@@ -164,9 +164,10 @@ async def test_repeated_or_misplaced_batch_is_fenced(ledger: AdapterUnderTest[Wh
     owner = await gateway(ledger.adapter)
     changes = await owner.decide(b"garbage", b"more")
     before = await rows(ledger.adapter)
-    for invalid in (changes, build_changes(owner, decision(owner)), build_changes(owner, decision(owner))):
-        if invalid is not changes:
-            invalid.old_offset -= 1
+    valid = build_changes(owner, decision(owner))
+    behind = replace(valid, old_offset=valid.old_offset - 1)
+    ahead = replace(valid, old_offset=valid.old_offset + 1, new_offset=valid.new_offset + 1)
+    for invalid in (changes, behind, ahead):
         with pytest.raises(Fenced):
             await ledger.adapter.commit(invalid)
     with pytest.raises(Fenced):
