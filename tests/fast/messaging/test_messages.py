@@ -259,11 +259,11 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 2)
     save, unsaved_steps = JobRunner._save_step, []
 
-    async def fail_save_once(self, record, running, due_ms, *, last):
+    async def fail_save_once(self, record, running, due_ms, **options):
         if running.job.done == 3 and not unsaved_steps:
             unsaved_steps.append(record)
             raise Unavailable("the process dies before it saves the step")
-        return await save(self, record, running, due_ms, last=last)
+        return await save(self, record, running, due_ms, **options)
 
     monkeypatch.setattr(JobRunner, "_save_step", fail_save_once)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.01)

@@ -113,10 +113,10 @@ async def harness():
 
 
 async def test_each_person_gets_a_message_once_in_their_language(harness):
-    ada = await harness.fact_source.register(harness.event, "Ada")
-    ada_second = await harness.fact_source.register(harness.event, "Ada")
-    bob = await harness.fact_source.register(harness.event, "Bob", locale="de-AT")
-    await harness.fact_source.register(harness.event, "Eve")
+    ada = await harness.notifications.register(harness.event, "Ada")
+    ada_second = await harness.notifications.register(harness.event, "Ada")
+    bob = await harness.notifications.register(harness.event, "Bob", locale="de-AT")
+    await harness.notifications.register(harness.event, "Eve")
     message_number = await harness.create_message()
     await harness.plan(message_number, {"Ada": ada.id, "Bob": bob.id})
     await harness.plan(message_number, {"Ada": ada.id, "Bob": bob.id})
@@ -127,17 +127,17 @@ async def test_each_person_gets_a_message_once_in_their_language(harness):
     assert "/r/" in sent[address_of("Ada")]
     assert "Hallo Bob, bitte eine Tasse" in sent[address_of("Bob")]
     assert all("/u/org_1/message/u1" in text for text in sent.values())
-    mail = parse_mail(harness.fact_source.mails()[-1].content)
+    mail = parse_mail(harness.notifications.mails()[-1].content)
     assert mail.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
     assert not mail.pictures
     assert await harness.statuses(message_number) == {NoticeStatus.ACCEPTED: 2}
 
 
 async def test_stopped_or_expired_message_is_suppressed(harness):
-    ada = await harness.fact_source.register(harness.event, "Ada")
+    ada = await harness.notifications.register(harness.event, "Ada")
     stopped, expired = (
         await harness.create_message(),
-        await harness.create_message(expires_ms=harness.fact_source.clock.ms),
+        await harness.create_message(expires_ms=harness.notifications.clock.ms),
     )
     for message_number in (stopped, expired):
         await harness.plan(message_number, {"Ada": ada.id})
@@ -148,7 +148,7 @@ async def test_stopped_or_expired_message_is_suppressed(harness):
 
 
 async def test_unsubscribing_after_planning_suppresses_the_message(harness):
-    ada = await harness.fact_source.register(harness.event, "Ada")
+    ada = await harness.notifications.register(harness.event, "Ada")
     message_number = await harness.create_message()
     await harness.plan(message_number, {"Ada": ada.id})
     address = AddressHashes.from_secret(SIGNER.secret).of(ORGANIZER, address_of("Ada"))
