@@ -32,7 +32,7 @@ async def test_lock_is_exclusive_across_processes(processes):
     async def work(process):
         nonlocal working, peak
         async with process.hold("acme", "list") as lease:
-            assert not lease.lost_count
+            assert not lease.lost
             working += 1
             peak = max(peak, working)
             await asyncio.sleep(0)
