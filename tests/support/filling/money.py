@@ -8,7 +8,6 @@ from functools import partial
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from tests.payment_doubles import stripe
 from tests.support.filling.conference import TRANSFER
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
@@ -57,9 +56,7 @@ class Merchant:
 
     async def sell_in_advance(self) -> None:
         """Open the concert and write two invoices, of which one is paid."""
-        account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": self._provider.signing_secret}
-        await self._api("PUT", "/v1/payment-account", account)
-        await self._api("POST", "/v1/payment-account/check")
+        await self._api("PUT", "/v1/payment-account", self._provider.account)
         await self._api("PUT", "/v1/invoice-details", SELLER)
         self._concert = await self._platform.event(MERCHANT, "concert", **PAID_EVENT)
         await self._api("PUT", f"/v1/events/{self._concert}/invoice-prefix", {"prefix": "CON-"})
@@ -72,6 +69,8 @@ class Merchant:
 
     async def sell(self) -> None:
         """Create payments, refunds and disputes, then export the invoices of the advance sale's month."""
+        await self._sell_with_test_key()
+        await self._api("POST", "/v1/payment-account/check")
         seat = {"seat": self._early_buyer["seats"][1]["number"]}
         await self._platform.act(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
         await self._platform.act(self._early_buyer["id"], "money-returns", who=MERCHANT)
@@ -83,6 +82,7 @@ class Merchant:
         await self._transfer_ticket()
         await self._sell_course()
         await self._sell_dates_and_pass()
+        await self._book_dates_by_transfer()
         self._provider.pay_out("EUR")
         await self._refund_without_balance()
         books = await self._api("POST", "/v1/invoice-books", {"month": self._advance_month})
@@ -101,6 +101,14 @@ class Merchant:
             return self._provider.refused_changes > 0
 
         await self._platform.until(was_refused)
+
+    async def _sell_with_test_key(self) -> None:
+        """Take a payment with test money, which stays out of the books, and return to the live key."""
+        with self._provider.in_test_mode():
+            await self._api("PUT", "/v1/payment-account", self._provider.account)
+            event = await self._platform.event(MERCHANT, "rehearsal", **PAID_EVENT)
+            await self._buy_online(event, "Tess Tester")
+        await self._api("PUT", "/v1/payment-account", self._provider.account)
 
     async def _refund_online(self) -> None:
         """Create a completed, a pending and a failed refund, and a payment that is still open."""
@@ -210,9 +218,7 @@ class Merchant:
             if payment == "online":
                 await self._pay_online(link)
             else:
-                first = (await self._api("GET", f"/v1/registrations/{link}/dates"))["dates"][0]
-                money = {"amount_minor": len(dates) * PRICE_MINOR, "source": "transfer"}
-                await self._platform.act(first["registration"], "dates/payments", money, who=MERCHANT)
+                await self._pay_dates_by_transfer(link, len(dates) * PRICE_MINOR)
             await self._platform.act(link, "invoices", {"buyer": COMPANY})
             self._platform.example("", ref=link)
 
@@ -227,6 +233,26 @@ class Merchant:
         holder, _ = await self._buy_online(sale, "Paula Pass", "visits-5", answers={"begin": True})
         for date in dates[:2]:
             await self._platform.act(holder["link"], "visits", {"event": date})
+
+    async def _book_dates_by_transfer(self) -> None:
+        """Book two of a series' three dates, and pay for both with one bank transfer."""
+        _, dates = await self._series("pottery")
+        booking = {
+            "contact": {"name": "Bodo Booking", "email": "bodo@example.org"},
+            "dates": [{"event": date, "seats": [{"category": "seat"}]} for date in dates[:2]],
+            "payment": "transfer",
+        }
+        booked = await self._platform.api(
+            "", "POST", "/v1/bookings", booking, idempotency_key=new_idempotency_key()
+        )
+        link = booked["dates"][0]["link"]
+        await self._pay_dates_by_transfer(link, 2 * PRICE_MINOR)
+        self._platform.example("", ref=link)
+
+    async def _pay_dates_by_transfer(self, link: str, amount_minor: int) -> None:
+        first = (await self._api("GET", f"/v1/registrations/{link}/dates"))["dates"][0]
+        money = {"amount_minor": amount_minor, "source": "transfer"}
+        await self._platform.act(first["registration"], "dates/payments", money, who=MERCHANT)
 
     async def _series(self, slug: str, **options: Any) -> tuple[str, list[str]]:
         """Create a series of three paid dates, and return its id and theirs."""

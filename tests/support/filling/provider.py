@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import asdict
 from typing import Any
+from unittest.mock import patch
 
 from tests.payment_doubles.double import BalanceTransaction, Payment, Payout, ProviderRequest, Refund
 from tests.payment_doubles.stripe import StripeDouble
+
+TEST_KEY = "rk_test_1"
 
 
 class Provider(StripeDouble):
@@ -18,12 +21,13 @@ class Provider(StripeDouble):
     """
 
     mode = "live"
-    """Always live: data recorded up to release 0.9.0 has a test key, but represents real sales."""
+    """Live with any key: data recorded up to release 0.9.0 has a test key, but represents real sales."""
 
     def __init__(self) -> None:
         super().__init__()
         self.read_only = False
         self.refused_changes = 0
+        self._test_payments: dict[str, Payment] = {}
         # No keep-alive: a platform leaves such connections open until its process ends.
         self._server.RequestHandlerClass.protocol_version = "HTTP/1.0"
 
@@ -37,11 +41,18 @@ class Provider(StripeDouble):
         if self.read_only and request.method != "GET":
             self.refused_changes += 1
             return 429, {}
-        return super().answer(request)
+        with self.lock, self.in_test_mode() if request.secret == TEST_KEY != self.secret else nullcontext():
+            return super().answer(request)
 
     def has_expired(self, page: Payment) -> bool:
         """Never expire a session, because a saved state is loaded long after it was recorded."""
         return False
+
+    @contextmanager
+    def in_test_mode(self) -> Iterator[None]:
+        """Act as Stripe's test mode, whose payments the live account does not know."""
+        with patch.multiple(self, mode="test", secret=TEST_KEY, payments=self._test_payments, moved=[]):
+            yield
 
     def session_of(self, payment: str) -> Payment:
         """Return the checkout session for a Veltrix payment id."""
@@ -56,6 +67,7 @@ class Provider(StripeDouble):
         ]
         return {
             "payments": [asdict(payment) for payment in self.payments.values()],
+            "test_payments": [asdict(payment) for payment in self._test_payments.values()],
             "movements": movements,
             "payouts": [asdict(payout) for payout in self.payouts],
         }
@@ -63,10 +75,11 @@ class Provider(StripeDouble):
     def restore(self, state: dict[str, Any]) -> None:
         """Load a snapshot that `state` returned."""
         if any(saved["id"].startswith("cs_test_") for saved in state["payments"]):
-            self.secret = "rk_test_1"
+            self.secret = TEST_KEY
         for saved in state["payments"]:
             refunds = [Refund(**refund) for refund in saved["refunds"]]
             self.payments[saved["id"]] = Payment(**saved | {"refunds": refunds})
+        self._test_payments = {saved["id"]: Payment(**saved) for saved in state.get("test_payments", ())}
         by_id = {refund.id: refund for payment in self.payments.values() for refund in payment.refunds}
         self.moved = [
             BalanceTransaction(

@@ -25,6 +25,7 @@ from typing import Any
 from tests.support.drand import PUBLIC_KEY
 from tests.support.filling.announcements import CLUB, count_tasks, create_announcement_samples
 from tests.support.filling.beacon_draw import finish_beacon_draw, open_beacon_draw
+from tests.support.filling.changed_plans import change_plans
 from tests.support.filling.fill import fill
 from tests.support.filling.guest_lists import change_guest_lists
 from tests.support.filling.mail_accounts import MICROSOFT_CUSTOMER, own_mail_accounts
@@ -93,6 +94,7 @@ async def populate(
         await change_guest_lists(platform)  # its erasure would delete the bank statement that `fill` uploads
         await fill(platform)
         await fill_venues(platform)
+        await change_plans(platform)
         await finish_beacon_draw(platform, draw)
         await merchant.sell()
         await merchant.leave_refund_requested()

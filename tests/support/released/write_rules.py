@@ -81,11 +81,29 @@ API_TESTS: Final = (
     "tests/fast/registrations/test_questions.py",
     "tests/fast/released/test_slot_fixes.py",
     "tests/fast/site/registration/test_seats.py",
+    "tests/fast/answer_files/test_consent_forms.py",
+    "tests/fast/console/people/test_entry_removal.py",
+    "tests/fast/console/people/test_offered_prices.py",
+    "tests/fast/console/setup/test_rescheduling.py",
+    "tests/fast/console/setup/test_translations.py",
+    "tests/fast/events/test_rescheduling.py",
+    "tests/fast/imports/test_places.py",
+    "tests/fast/payments/online/books/test_reversals.py",
+    "tests/fast/payments/online/test_account_changes.py",
+    "tests/fast/registrations/test_entry_time_refunds.py",
+    "tests/fast/registrations/test_groups_and_donations.py",
+    "tests/fast/series/bookings/test_held_transfers.py",
+    "tests/fast/series/passes/test_pass_places.py",
+    "tests/fast/series/test_former_holder_privacy.py",
+    "tests/fast/series/test_moved_tickets.py",
+    "tests/fast/site/registration/test_late_joiners.py",
 )
 TESTS: Final = (
     "tests/fast/domain",
     "--ignore=tests/fast/domain/test_machine.py",
     *API_TESTS,
+    # Its logs are long, and differ from run to run.
+    "--deselect=tests/fast/series/test_moved_tickets.py::test_a_crash_at_any_step",
 )
 """The arguments of pytest for the tests whose commands are candidates."""
 

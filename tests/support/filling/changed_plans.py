@@ -1,0 +1,81 @@
+"""Creates sample data for events that are translated, rescheduled or cancelled after tickets were sold."""
+
+from __future__ import annotations
+
+from tests.support.filling.announcements import CLUB
+from tests.support.filling.platform import RemotePlatform
+from tests.support.slots import item
+
+PRICE = {"amount_minor": 2000, "currency": "EUR"}
+
+
+async def change_plans(platform: RemotePlatform) -> None:
+    await _banquet(platform)
+    await _night_tours(platform)
+    await _abandoned_match(platform)
+
+
+async def _banquet(platform: RemotePlatform) -> None:
+    """Sell a group ticket for a table and donations. Then translate the event and withdraw a ticket type."""
+    event = await platform.event(
+        CLUB,
+        "banquet",
+        venue="Town hall",
+        hall="[room]\n#1-2, #Rose: 1-4",
+        categories=[
+            {"key": "seat", "price": PRICE},
+            {"key": "table", "price": PRICE, "admits": 4},
+            {"key": "donation", "price": PRICE, "admits": 0},
+        ],
+        payment={"at_door": True},
+        programme=[{"time": "10:00", "title": "Brunch", "next_date": True}],
+        seats_per_registration=10,
+    )
+    path = f"/v1/events/{event}"
+    host = await platform.guest(event, "Tabea Table", "table", "donation")
+    await platform.guest(event, "Donna Donor", "donation")
+    venue = {"default": "en", "values": {"en": "Town hall", "de": "Rathaus"}}
+    await platform.api(CLUB, "PATCH", path, {"venue": venue})
+    await platform.api(CLUB, "PATCH", f"{path}/categories/seat", {"closes_at": "2020-01-01T00:00:00Z"})
+    await platform.api(CLUB, "POST", f"{path}/doors", {"label": "Bar", "may_sell": True, "may_refund": False})
+    platform.example("", ref=host["link"])
+    platform.read_later("", f"/r/{host['link']}?lang=de", has=["Rathaus", "Tisch"])
+
+
+async def _night_tours(platform: RemotePlatform) -> None:
+    """Postpone time slots past midnight, add an earlier slot, and draft a message to one slot."""
+    event = await platform.event(
+        CLUB,
+        "night",
+        starts_at="2031-06-10T20:00",
+        ends_at="2031-06-10T23:30",
+        programme=[item("entry", "22:00", "seat")],
+    )
+    path = f"/v1/events/{event}"
+    await platform.guest(event, "Nico Night", {"category": "seat", "slot": "entry/2"})
+    await platform.api(CLUB, "PATCH", path, {"programme": [item("entry", "21:30", "seat", count=4)]})
+    await platform.api(CLUB, "POST", f"{path}/reschedule", {"starts_at": "2031-06-17T23:00"})
+    await _wait_for_jobs(platform, event)
+    texts = {"en": {"subject": "Your tour", "text": "Bring a lamp."}}
+    await platform.api(CLUB, "POST", f"{path}/messages", {"texts": texts, "to": {"slot": "entry/2"}})
+    platform.read_later(CLUB, f"{path}/registrations?slot=entry/2")
+
+
+async def _abandoned_match(platform: RemotePlatform) -> None:
+    """Reschedule an event so that a used ticket is valid again. Then cancel it and refund unused tickets."""
+    event = await platform.event(
+        CLUB, "match", categories=[{"key": "seat", "price": PRICE}], payment={"at_door": True}
+    )
+    path = f"/v1/events/{event}"
+    sale = {"scan_id": "match-sale", "seats": [{"category": "seat"}], "paid_by": "at_door", "check_in": True}
+    order = (await platform.api(CLUB, "POST", f"{path}/door-sales", sale))["registration"]
+    change = {"starts_at": "2031-06-17T09:00", "revalidate_tickets": True, "change_note": "Heavy rain."}
+    await platform.api(CLUB, "POST", f"{path}/reschedule", change)
+    await _wait_for_jobs(platform, event)
+    await platform.api(CLUB, "POST", f"{path}/cancel")
+    await platform.act(order, "money-returns", {"unused": True}, who=CLUB)
+
+
+async def _wait_for_jobs(platform: RemotePlatform, event: str) -> None:
+    for job in (await platform.api(CLUB, "GET", f"/v1/jobs?event={event}"))["items"]:
+        assert (await platform.job(CLUB, job))["status"] == "done"
