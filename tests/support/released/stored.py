@@ -51,7 +51,8 @@ class Release:
         with tarfile.open(fileobj=io.BytesIO(self._read("embedded.tar.xz"))) as archive:
             for member in archive:
                 if member.isfile():
-                    file = directory / Path(member.name).name
+                    file = directory / member.name
+                    file.parent.mkdir(mode=0o700, exist_ok=True)
                     file.write_bytes(archive.extractfile(member).read())
                     file.chmod(0o600)
 

@@ -60,6 +60,7 @@ from tests.support.released.questions import (
 from tests.support.released.stored import DATABASES, fetch_responses
 from tests.support.shared_engines import Engines, hosting
 from veltrix.adapters.kafka import KafkaLog
+from veltrix.adapters.sqlite.uploaded_files import FILES
 from veltrix.app.engines import Kind, kafka_settings
 from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
@@ -162,9 +163,9 @@ def write_data_directory(folder: Path, data: Path) -> None:
         vault.commit()
         vault.execute("VACUUM")
     with tarfile.open(folder / "embedded.tar.xz", "w:xz", preset=9) as archive:
-        for file in sorted(data.iterdir()):
+        for file in sorted([*data.iterdir(), *data.glob(f"{FILES}/*")]):
             if file.is_file() and file.stat().st_size:
-                entry = tarfile.TarInfo(file.name)
+                entry = tarfile.TarInfo(file.relative_to(data).as_posix())
                 entry.size, entry.mode = file.stat().st_size, 0o600
                 archive.addfile(entry, io.BytesIO(file.read_bytes()))
 
