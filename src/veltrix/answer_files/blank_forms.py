@@ -54,6 +54,7 @@ class BlankForms:
     )
     async def upload(self, request: HttpRequest, organizer: str, query: Query) -> BlankForm:
         content = await request.file(limits.BLANK_FORM_MAX_BYTES)
+        # The form is public, so its token needs no secret seed. A token ends with the file's extension.
         token = upload_token(b"", query.get("name", ""), content) or ""
         if not token.endswith(".pdf"):
             raise invalid_body(FieldFault("", "no_pdf"))

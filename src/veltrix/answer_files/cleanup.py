@@ -27,13 +27,15 @@ class AnswerFileCleanup:
         self.work = DueWork(WorkKind.ANSWER_FILE, files.records, self._review, retries)
 
     async def _review(self, record: Record[AnswerFile]) -> Record[AnswerFile] | None:
-        """Delete the file if it is unreferenced and past its retention period, counted from `wanted_ms`.
+        """Delete the file if it is unreferenced and past its retention period.
 
-        Return None after a deletion, and otherwise the record with its next check scheduled. A file is kept
-        longer while a command that refers to it has not been decided (accepted or refused) yet.
+        The period counts from `wanted_ms`, when the file was last known to be needed. Return None after a
+        deletion, and otherwise the record with its next check scheduled. A file is kept longer while a
+        command that refers to it has not been decided (accepted or refused) yet.
         """
         file, now_ms = record.value, self._ports.clock.now_ms()
         retention_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
+        # Make the following reads current: a stale read could miss a reference to the file.
         await self._ports.queries.barrier()
         registrations = list(file.registrations)
         for command in file.commands:
@@ -41,7 +43,7 @@ class AnswerFileCleanup:
             if decided is None:
                 retention_ms = limits.UNDECIDED_UPLOAD_KEPT_MS
             elif decided[0].outcome is Outcome.ACCEPTED:
-                registrations.append(decided[0].subject)
+                registrations.append(decided[0].subject)  # the id of the command's registration
         for registration in registrations:
             if await self._has_file(registration, record.id):
                 await self._files.count_as_used(record)
@@ -50,6 +52,7 @@ class AnswerFileCleanup:
         if file.wanted_ms + retention_ms <= now_ms:
             await self._files.delete(record)
             return None
+        # Back off: the longer the file has been unused, the later the next check.
         delay_ms = min(max(now_ms - file.wanted_ms, limits.ANSWER_FILE_REVIEW_MS), limits.DAY_MS)
         return await self._files.records.change(record, file, due_ms=now_ms + delay_ms)
 

@@ -45,6 +45,7 @@ class AnswerFileData(PersonalDataStore):
             shown_answer(answer): answer for answer in (await self._files_of(subject)).values()
         }
         remaining_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES
+        # Skip duplicates, and answers that name no file.
         for answer in dict.fromkeys(map(str, filter(file_name, answers))):
             content = (
                 await self._files.read(subject.organizer, tokens_by_answer.get(answer, ""))

@@ -85,6 +85,7 @@ class AnswerUploads:
             or (token := upload_token(seed, name, content)) is None
         ):
             return None
+        # The store identifies the uploader by a keyed hash of the client's network.
         network = self._hashes.of(
             event.organizer, site_network(self._client_address(request.scope, request.headers))
         )

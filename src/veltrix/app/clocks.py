@@ -23,8 +23,9 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("clock")
 _JUMP_S: Final = 2.0
+"""A larger step of the wall clock between two checks means that the clock was set."""
 _TOLERANCE_S: Final = limits.STAMP_AHEAD_MS // 1000
-"""The largest difference at which two clocks count as agreeing. Log time has the same tolerance."""
+"""The largest difference at which two clocks count as agreeing."""
 _MAX_ROUND_TRIP_S: Final = 1.0
 _REMEDY: Final = "let NTP (chrony) keep it right"
 _STEADY: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # it also runs while suspended

@@ -112,7 +112,9 @@ class _Process:
 
     service: _Service
     member: str
+    """The id of this process within the cluster."""
     checks: dict[str, Callable[[], bool]]
+    """The readiness checks of /readyz, by name."""
     app: ASGIApp | None = None
     """The application that serves HTTP after startup, if the service has one."""
     background: Sequence[Callable[[], Awaitable[None]]] = ()
@@ -143,6 +145,7 @@ class _TickerService:
 
 
 async def _open_reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> SlotReplies:
+    """Claim a partition of Kafka's reply topic, on which this process receives its commands' results."""
     replies = SlotReplies(setup.settings, coordinator, setup.config.kafka.reply_partitions)
     setup.stack.push_async_callback(replies.close)
     await setup.startup_wait.get(
@@ -233,7 +236,7 @@ async def _build_processing(setup: EngineSetup) -> _Process:
         setup.metrics,
         setup.config.processing.batch_max,
         setup.config.processing.tick_interval_s,
-        ticks=False,
+        ticks=False,  # the separate ticker service appends the time-driven commands
         tracer=setup.tracer,
     )
     watch_bounds(setup.metrics, service.bounded())
@@ -270,6 +273,7 @@ async def _build_ticker(setup: EngineSetup) -> _Process:
         rules_version=setup.config.processing.rules_version,
     )
     service = _TickerService(ticker)
+    # "Campaigning" means taking part in the leader election.
     checks = {"campaigning": service.is_running}
     process = _with_engines(
         setup.metrics, service, coordinator, kafka.check, postgres, checks, ticker.diagnose
@@ -326,10 +330,12 @@ async def _build_notification(setup: EngineSetup) -> _Process:
     coordinators: list[EtcdCoordinator] = []  # empty until etcd responds; mail does not need it
 
     async def check() -> None:
+        """Wait for etcd, and then run the background consistency checks of the ledger."""
         coordinators.append(await setup.wait_for_coordinator(RESOURCE))
         await checker.run(coordinators[0])
 
     def tell_clock(ahead_s: int) -> list[int]:
+        """Publish this process's clock offset, and return the offsets of the other processes."""
         return coordinators[0].tell_clock(ahead_s) if coordinators else []
 
     checks = {"running": lambda: service.ready, "ledger_answers": lambda: engine_checks.answers["ledger"]}

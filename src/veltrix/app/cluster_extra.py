@@ -13,10 +13,11 @@ CLIENTS: Final = {
     "grpc": "grpcio",
     "google.protobuf": "protobuf",
 }
+"""The package that provides each required module."""
 
 
 def require_extra() -> None:
-    """Raises `Unavailable`, with the remedy, if a client library is missing."""
+    """Raise `Unavailable`, with the installation command, if a client library is missing."""
     missing = [package for module, package in CLIENTS.items() if not _is_installed(module)]
     if missing:
         raise Unavailable(

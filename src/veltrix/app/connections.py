@@ -21,6 +21,7 @@ from veltrix.web.rate_limits import client_network, is_in_networks
 _log = get_logger("http")
 
 _SWEEP_BATCH: Final = 1_000
+"""How many connections are checked before yielding to the event loop."""
 _CLOSED_SHARE: Final = 0.05  # share closed in one go, because scanning all connections is slow
 # How long to skip the search for idle connections after it has found none.
 _ALL_IN_USE_S: Final = 0.1
@@ -39,6 +40,7 @@ _DIAGNOSES: Final = {
         "if they do it on purpose, block their addresses at the proxy",
     ),
 }
+"""The problem and its remedy, for each reason to close or refuse a connection."""
 REFUSED: Final = "refused"
 """Key in the ASGI scope's `state` of a refused connection; its value is a problem code."""
 
@@ -115,9 +117,10 @@ class Connections:
         self._limits = allowed
         self._trusted = [ipaddress.ip_network(network, strict=False) for network in allowed.trusted]
         self._metrics = metrics
-        self._open: dict[Connection, str] = {}
+        self._open: dict[Connection, str] = {}  # the client network of each connection
         self._count_by_address: Counter[str] = Counter()
         self._refused = 0
+        # When to search for idle connections again, by client network ("" stands for all networks).
         self._in_use_until_s: dict[str, float] = {}
         self._reporters = {reason: _LimitReporter(reason) for reason in _DIAGNOSES}
         metrics.bound("connections", lambda: len(self._open), allowed.most)
@@ -191,7 +194,7 @@ class Connections:
         idle = []
         for connection, network in self._open.items():
             if connection is not newest and (not key or network == key) and not connection.answering():
-                self._stalled_s(connection, now_s)
+                self._stalled_s(connection, now_s)  # updates `since_s` for the sort below
                 idle.append(connection)
         if not idle:
             if len(self._in_use_until_s) > _SWEEP_BATCH:
@@ -262,6 +265,7 @@ class _LimitReporter:
 
     def __init__(self, reason: str) -> None:
         self._reason = reason
+        # A few slow clients are normal, and cause no warning.
         self._threshold = limits.SLOW_CLIENTS_TOLD if reason == "slow" else 1
         self._count = 0
         self._last_s = 0.0

@@ -32,6 +32,7 @@ RESTORING: Final = "restoring"
 MOVED: Final = "moved"
 REPLICA: Final = "replica"
 _KEY_SAVED: Final = "key-saved"
+"""The name of the file that holds the fingerprint of the master key that was backed up."""
 
 
 class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -158,7 +159,10 @@ class DataDirectory:
         self.refuse_lost_files()
 
     def refuse_lost_files(self, *, new_log: bool = False, new_keys: bool = False) -> None:
-        """Raise `Mismatch` if existing data lacks its log, vault or master key, or the key is wrong."""
+        """Raise `Mismatch` if existing data lacks its log, vault or master key, or the key is wrong.
+
+        `new_log` and `new_keys` skip the checks of the files that the caller is about to replace.
+        """
         lost = self._missing_files()
         if self.log in lost and not new_log:
             raise Mismatch(
@@ -197,6 +201,7 @@ class DataDirectory:
             )
 
     def refuse_short_log(self) -> None:
+        """Raise `Mismatch` if the ledger has processed more commands than the log contains."""
         from veltrix.adapters.sqlite.recovery.reconciling import is_ledger_ahead
 
         if is_ledger_ahead(self.path):
@@ -215,6 +220,7 @@ class DataDirectory:
         )
 
     def note_key_saved(self) -> None:
+        """Record that the current master key has been backed up."""
         write_durably(self.path / _KEY_SAVED, self._key_fingerprint())
 
     def master_key(self) -> bytes:

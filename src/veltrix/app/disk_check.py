@@ -33,7 +33,7 @@ class DiskCheck:
     problem: str = ""
     """The reason why the disk is not writable, or an empty string."""
     remedy: str = ""
-    free_bytes: int = -1
+    free_bytes: int = -1  # -1 until it has been measured
     _write_due_s: float = 0.0
 
     async def run(self) -> None:

@@ -91,7 +91,7 @@ class Platform:
 
     async def start(self) -> None:
         """Start notification, then processing, then registration: each needs the ones started before it."""
-        watch_bounds(self.metrics, self.processing.bounded())
+        watch_bounds(self.metrics, self.processing.bounded())  # gauges for sizes and their limits
         is_processing_started = await self.erasure_check.complete_erasures()
         await self.notification.start()
         if not is_processing_started:
@@ -169,6 +169,7 @@ class _Stores:
     async def append_all(self, partition: int, records: Sequence[Record]) -> Appended:
         """Append some records to the log, and return the position of the first one."""
         appended = await self.log.append_all(partition, records)
+        # Shift the offset as `renumbered` does: each replacement of the log starts at a higher base.
         base = first_offset(self.log.identity.generation)
         return Appended(partition, base + appended.offset, appended.append_ms)
 
@@ -220,7 +221,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
     async with AsyncExitStack() as stack:
         channel = channel_of(config)
         stack.push_async_callback(channel.close)
-        passes_of(config)  # wrong files are reported now, and not by each HTTP process
+        passes_of(config)  # validates the wallet credentials now, rather than in each HTTP process
         signer = signer_of(config)
         clock, entropy = SystemClock(), SystemEntropy()
         metrics = embedded_metrics(clock)
@@ -228,9 +229,9 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
         stores = await _Stores.open(stack, config, clock)
         await DataDirectory.of(config).remember_master_key(stores.vault)
-        await stores.vault.scrub()  # a crash may have interrupted the last scrub
-        log = renumbered(stores.log)
-        addresses: dict[str, MemoryReplies] = {}
+        await stores.vault.scrub()  # wipes traces of destroyed keys that a crash may have left
+        log = renumbered(stores.log)  # keeps offsets rising after a lost log was replaced
+        addresses: dict[str, MemoryReplies] = {}  # the reply channel of each process
         feed, replies = MemoryFeed(), MemoryReplies(switchboard=addresses)
         metrics.bound("feed_queue_batches", lambda: feed.waiting, limits.FEED_QUEUE_MAX_BATCHES)
         processing = _build_processing(config, stores, log, feed, replies, clock, metrics, tracer)
@@ -238,7 +239,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         # Processing would also detect a log that does not match the ledger, but only after requests arrive.
         log_check = LogCheck(log, stores.ledger, attempts=1)
         await log_check.check()
-        halted = ChainMap(log_check.halted, processing.failed)
+        halted = ChainMap(log_check.halted, processing.failed)  # the reason for each stopped partition
         people = people_search(config, stack)
         ports = stores.ports(log, feed, replies, people, clock, entropy, signer)
         diagnose, background = _build_monitors(config, stores, ports, disk, processing, metrics, stack)

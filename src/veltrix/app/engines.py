@@ -188,7 +188,7 @@ async def log_of_ledger(postgres: Postgres) -> tuple[str | None, int]:
     ledger.
     """
     head = max(await PostgresLedger(postgres).heads(), key=lambda head: head.next_offset, default=None)
-    if head is None or head.topic_id.startswith(MOVING):
+    if head is None or head.topic_id.startswith(MOVING):  # MOVING marks an unfinished `veltrix move`
         return None, 0
     return head.topic_id, generation_of(head.next_offset)
 
@@ -347,6 +347,7 @@ ROLES: Final = {
     Kind.TICKER: "veltrix_processing",
     Kind.NOTIFICATION: "veltrix_notification",
 }
+"""The PostgreSQL role of each kind of process."""
 
 
 class EngineSetup:
@@ -368,7 +369,7 @@ class EngineSetup:
         self.settings = kafka_settings(config, self.name, metrics)
         self._kafka = Admin.shared(self.settings)  # keeps one admin client while waiting for Kafka
         self._etcd: EtcdClient | None = None
-        self._pools: dict[bool, Postgres] = {}
+        self._pools: dict[bool, Postgres] = {}  # the key is True for the vault, False for the ledger
         self._timed_log: TimedLog | None = None
 
     async def etcd(self) -> EtcdClient:
@@ -415,7 +416,10 @@ class EngineSetup:
     def clock_comparison_task(
         self, ledger: PostgresLedger, tell: Callable[[int], Sequence[int]]
     ) -> Callable[[], Awaitable[None]]:
-        """Return a background task that compares the cluster's clocks and corrects `clock`."""
+        """Return a background task that compares the cluster's clocks and corrects `clock`.
+
+        `tell` publishes this process's clock offset, and returns the offsets of the other processes.
+        """
         return ClockComparison(self.clock, self.metrics, ledger.now_ms, tell).run
 
     async def log(self) -> tuple[Log, KafkaLog]:

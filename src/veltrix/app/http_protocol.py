@@ -31,6 +31,7 @@ _CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
 _UNREAD_MAX_BYTES: Final = 64 * 1024
 _TARGETS_CACHED: Final = 512
 _EXTENSIONS: Final[dict[str, object]] = {REPEATABLE: {}}
+"""The ASGI extension with which the application marks a response as cacheable."""
 _TRACE_ID: Final = re.compile(rb"(?<=\r\nx-trace-id: )\w+")
 _SLASH: Final = re.compile("%2f", re.IGNORECASE)
 
@@ -85,9 +86,10 @@ class Exchange:
         self.answered = False
         self._body: bytes | None = None
         """The body bytes that arrived since the last `receive`, or None."""
-        self._continued = False
+        self._continued = False  # whether the request was checked for `Expect: 100-continue`
         self._wakeup: asyncio.Future[None] | None = None
         self._start: Message | None = None
+        # Set for a cacheable response: the callback that returns the trace id for each cache hit.
         self._repeat: Repeat | None = None
         self._chunked = self._bodiless = False
 
@@ -226,6 +228,7 @@ class StaticResponseCache:
         self._responses: dict[object, tuple[list[bytes], Repeat]] = {}
 
     def keep(self, scope: Scope, response: bytes, repeat: Repeat, server_headers: object) -> None:
+        """Cache a response, split at its trace id so that `find` can insert a new one."""
         if server_headers != self._server_headers or len(self._responses) >= limits.FINISHED_FILES_MAX:
             self._server_headers, self._responses = server_headers, {}
         key = self._key(scope, dict(scope["headers"]))

@@ -26,6 +26,7 @@ def master_key_may_match(directory: Path, master_key: bytes) -> bool:
     members = rows_of(directory / "members.db", MembersFile.kind, "members", _MEMBERS)
     if not secrets and not members:
         return True
+    # "outreach" and "links" are the fixed labels from which the two keys are derived.
     return _decrypts_any(derive(master_key, "outreach"), secrets) or _decrypts_any(
         members_key(derive(master_key, "links")), members
     )

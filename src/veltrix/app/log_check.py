@@ -61,8 +61,11 @@ class LogCheck:
     """Why no partition can take commands, although the log is the right one; empty if some can."""
     halted: dict[int, str] = field(default_factory=dict)
     _compared: dict[int, tuple[Term, str]] = field(default_factory=dict)
+    """The cached result of `_record_differs` for each partition, with the term in which it is valid."""
     _ends: dict[int, int] = field(default_factory=dict)
+    """The last known end offset of each partition."""
     _feed_checked: dict[int, tuple[Term, str]] = field(default_factory=dict)
+    """The cached result of `_published_ahead` for each partition, with the term in which it is valid."""
 
     async def check(self) -> None:
         """Check every partition. The state of a partition that cannot be read now stays the same."""

@@ -35,9 +35,12 @@ class NoticePorts:
     """The dependencies of the notification service."""
 
     notices: SqliteNotices
+    """The delivery queue of mails and webhooks."""
     queries: Queries
     feed: Feed
+    """The stream of changes to notify about."""
     vault: Vault
+    """The keys that decrypt personal data."""
     documents: Documents
     notification_settings: NotificationSettingsStore
     channel: MailTransport

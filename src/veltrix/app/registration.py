@@ -77,7 +77,7 @@ def build_registration_service(
     externals = Externals(
         ports=ports,
         signer=ports.signer,
-        isolation=Processes(limits.SPREADSHEET_TASKS),
+        isolation=Processes(limits.SPREADSHEET_TASKS),  # runs tasks in separate worker processes
         meters=metrics,
         tracer=tracer,
         payment_providers=providers,
@@ -86,6 +86,7 @@ def build_registration_service(
         people=ports.people,
         calibrator=None if config.clustered else _calibrator_of(config),
         http_processes=None if config.clustered else http_processes_of(config.http),
+        # drand is the public source of randomness for ticket lotteries (draws).
         beacon=DrandRelays(config.draws.beacon_urls, settings.beacon_public_key, route=route_of(config)),
     )
     return RegistrationService(externals, settings)

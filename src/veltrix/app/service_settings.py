@@ -63,7 +63,11 @@ def registration_settings(
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple,
     ready_checks: Mapping[str, Callable[[], bool]] | None = None,
 ) -> Settings:
-    """Settings of the registration service, which listens on `port`."""
+    """Return the settings of the registration (HTTP) service, which listens on `port`.
+
+    `halted` maps each log partition that accepts no commands to the reason. `log_problem` returns why the
+    command log cannot be written, or "". `diagnose` lists the current problems for /readyz.
+    """
     http, imports = config.http, config.imports
     apple, google = passes_of(config)
     pushes, objects = _wallet_update_clients(config, apple)
@@ -81,7 +85,7 @@ def registration_settings(
         trusted_proxies=http.trusted_proxies,
         private_domains=_private_domains(config),
         body_max_bytes=http.body_max_bytes,
-        mail_leaves=config.notification.channel != "spool",
+        mail_leaves=config.notification.channel != "spool",  # the spool only writes mails to files
         limit_per_recipient=config.notification.limit_per_recipient,
         invitations_per_day=config.notification.invitations_per_day,
         wait_default_s=http.wait_default_s,
@@ -193,6 +197,7 @@ def notification_config(config: Config, port: int | None, signer: Signer) -> Not
         bounces=config.notification.bounces,
         lease_s=config.notification.lease_s,
         in_flight=2 * config.smtp.connections if uses_smtp else limits.NOTICE_IN_FLIGHT_MAX,
+        # Whether a mail that may already have been delivered waits for a manual release.
         hold_unknown=config.notification.on_unknown == "hold",
         mail_rate_per_s=config.notification.mails_per_s,
         mail_budget=mail_budget_of(config),
@@ -234,6 +239,7 @@ def channel_of(config: Config) -> MailTransport:
 
 
 def microsoft_login(config: Config) -> partial[MicrosoftTokens]:
+    """Return a factory for the providers of OAuth tokens that log in to Microsoft's mail servers."""
     return partial(
         MicrosoftTokens, config.smtp.microsoft_url, config.webhooks.allow_networks, route=route_of(config)
     )

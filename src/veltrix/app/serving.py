@@ -1,4 +1,7 @@
-"""Runs `veltrix serve`: begins to listen, starts child processes, and runs the platform behind them."""
+"""Runs `veltrix serve`: opens the listening socket, starts child processes, and runs all services.
+
+`platform.registration` is the service that handles HTTP requests, or the pool of processes that run it.
+"""
 
 from __future__ import annotations
 
@@ -77,12 +80,13 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
     Raises `Unavailable` if it cannot listen on the address, the disk is full or SQLite is too old, `Mismatch`
     if the directory is in use, and whatever `embedded` raises.
     """
+    # Refuse to run if a server that was restored from this one's replica (continuous backup) has replaced it.
     async with unless_superseded(config):
         await _serve(config, ready)
 
 
 async def _serve(config: Config, ready: Callable[[Started], None] | None) -> None:
-    check_version()  # these checks run before any file is created
+    check_version()  # SQLite's version; these checks run before any file is created
     data = DataDirectory.of(config)
     data.refuse_incomplete()
     replica = await asyncio.to_thread(checked_replica, config) if config.replica.url else None
@@ -91,17 +95,24 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         data.refuse_outdated()
         if replica is not None:
             check_files(data.path)  # the first upload would copy any damage into the replica
-        move_out_of_database(data.path)
+        move_out_of_database(data.path)  # moves uploads that old releases stored in SQLite into files
         port = listener.getsockname()[1]
+        # Write the URLs to the lock file, where CLI commands look them up.
         lock.publish(config.http.url(port), config.http.local_url(port))
-        count = http_processes_of(config.http)
-        notices = NoticeProcess() if count >= limits.NOTICE_PROCESS_FROM else None
-        http = HttpProcesses(listener, count, config.data.directory, notices) if count else None
-        if http is not None:
-            await http.launch()
+        http_process_count = http_processes_of(config.http)
+        # With enough HTTP processes, mails and webhooks also get a process of their own.
+        notice_process = NoticeProcess() if http_process_count >= limits.NOTICE_PROCESS_FROM else None
+        http_processes = (
+            HttpProcesses(listener, http_process_count, config.data.directory, notice_process)
+            if http_process_count
+            else None
+        )
+        if http_processes is not None:
+            await http_processes.launch()
         from veltrix.app.embedded import embedded  # slow; overlaps with the children's imports
 
-        async with embedded(config, port, http) as platform, upkeep(data.path, replica):
+        # `upkeep` replicates the databases, and stamps them so that an outdated file can be detected.
+        async with embedded(config, port, http_processes) as platform, upkeep(data.path, replica):
             await platform.start()
             try:
                 async with _serving(platform, listener, config) as serving:
@@ -121,6 +132,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
                     except asyncio.CancelledError:
                         uncancel()
                     finally:
+                        # Finish the open requests while the HTTP server is still running.
                         await platform.registration.stop()
             finally:
                 await platform.stop()

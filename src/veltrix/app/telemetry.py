@@ -43,7 +43,7 @@ def embedded_metrics(clock: Clock) -> Metrics:
 
 def _metrics(service: str, groups: frozenset[str], clock: Clock) -> Metrics:
     metrics = Metrics(__version__, service, groups, clock.monotonic_s)
-    metrics.lines(line_counts)
+    metrics.lines(line_counts)  # exports the number of log lines
     return metrics
 
 

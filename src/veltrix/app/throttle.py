@@ -13,6 +13,7 @@ from veltrix.domain import limits
 from veltrix.ports.system import Clock
 
 _BUSY_ITERATION_S: Final = 0.005
+"""The event loop counts as busy if one iteration takes at least this long."""
 _STEP_S: Final = 0.005
 _STEPS_MAX: Final = 50
 _REQUESTS_STEP_S: Final = 0.05
@@ -55,7 +56,7 @@ class MailThrottle:
     def requests_first(self) -> bool:
         """Return whether requests have priority over mail, as in the first `most_s` of a rush."""
         now_s = self._clock.monotonic_s()
-        if self._held() >= limits.CROWD_HELD:
+        if self._held() >= limits.CROWD_HELD:  # enough waiting requests to count as a rush
             self._last_busy_s = now_s
         elif now_s - self._last_busy_s >= CALM_S:
             self._busy_since_s = None

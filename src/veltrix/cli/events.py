@@ -43,7 +43,7 @@ def list_(
         table.add_column(column, overflow="fold")
     for row in rows:
         taken = f"{row['taken']:,} of {row['capacity']:,}"
-        starts = row["starts_at"][:16].replace("T", " ")
+        starts = row["starts_at"][:16].replace("T", " ")  # YYYY-MM-DD HH:MM
         table.add_row(row["organizer"], row["id"], Text(row["title"]), starts, row["status"], taken)
     print_table(table)
 
@@ -71,6 +71,7 @@ def _events(config: Config, organizer: str | None) -> list[EventView]:
 
     async def read() -> list[EventView]:
         views: list[EventView] = []
+        # Of the stores that `veltrix trace` uses, only the queries for events are needed here.
         async with opened_trace_stores(config) as (_, queries, _, _):
             for name in [organizer] if organizer else await queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
                 views += [view async for view in all_events(queries, name)]

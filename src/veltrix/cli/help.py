@@ -93,6 +93,6 @@ class Commands(TyperGroup):
 
 def _add_examples(command: Any, path: str) -> None:
     if example := EXAMPLES.get(path):
-        command.epilog = f"\b\nExample:\n  {example}"
+        command.epilog = f"\b\nExample:\n  {example}"  # \b keeps Click from rewrapping the paragraph
     for name, subcommand in getattr(command, "commands", {}).items():
         _add_examples(subcommand, f"{path} {name}")

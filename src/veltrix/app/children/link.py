@@ -20,8 +20,11 @@ from veltrix.ports.errors import Unavailable
 _log = get_logger("serve")
 
 _SIZE: Final = Struct("<I")
+"""The length prefix of a frame."""
 _RESPONSE: Final = ""
+"""The message kind of a successful response."""
 _ERROR: Final = "!"
+"""The message kind of a response that carries a pickled exception."""
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list[tuple[str, int, Any]]).decode
 

@@ -129,6 +129,7 @@ class Pool:
             del self.children[child.address]
             self._kind.ended(child.address, "" if self._stopping.is_set() else f"exit code {code}")
             failures = 0 if child.serving else failures + 1
+            # Give up only if no child of this pool has ever become ready.
             if failures >= limits.PROCESS_STARTS_MAX and not self._ready.is_set():
                 return
             await asyncio.sleep(min(limits.BACKOFF_MAX_S, limits.BACKOFF_MIN_S * 2 ** min(failures, 16)))

@@ -185,6 +185,7 @@ class _HttpProcess:
 
     def _update_status(self, status: Status) -> None:
         self._status = status
+        # Update in place, because the service's settings refer to this dictionary.
         self._halted.clear()
         self._halted.update(status.halted)
 
@@ -227,10 +228,12 @@ async def _open_ports(
 
 
 def _per_process_config(config: Config, processes: int) -> Config:
-    """Return the configuration with the platform-wide limits divided among the processes."""
+    """Return the configuration with the platform-wide limits divided among the processes, rounding up."""
     http = config.http
-    held, streams = (-(-total // processes) for total in (http.held_requests_max, http.streams_max))
-    return replace(config, http=replace(http, held_requests_max=held, streams_max=streams))
+    held_requests_max, streams_max = (
+        -(-total // processes) for total in (http.held_requests_max, http.streams_max)
+    )
+    return replace(config, http=replace(http, held_requests_max=held_requests_max, streams_max=streams_max))
 
 
 def main() -> None:

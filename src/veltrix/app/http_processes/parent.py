@@ -102,6 +102,7 @@ class HttpProcesses:
         self._listener = listener
         self._count = count
         self._resources: asyncio.Future[ParentResources] = asyncio.get_running_loop().create_future()
+        # The children share a hash table for rate limits, so they must hash strings alike.
         seed = {"PYTHONHASHSEED": str(int.from_bytes(os.urandom(4), "big"))}
         kind = Kind(
             "http",
@@ -208,6 +209,7 @@ class HttpProcesses:
             return result
 
         def hot_events(_: Any) -> bytes:
+            """Return the pickled report of the events with the most traffic."""
             return pickled(self._resources.result().metrics.hot.document(limits.HOT_EVENTS_SHOWN))
 
         return {
@@ -231,7 +233,7 @@ class HttpProcesses:
         async for batch in feed.subscribe():
             for child in self._notice_children():
                 if child.link.unsent_bytes < _UNSENT_MAX_BYTES:
-                    child.link.send("held", self.held)
+                    child.link.send("held", self.held)  # mail is delayed while many requests wait
             recipients = [
                 child for child in self._all_children() if child.link.unsent_bytes < _UNSENT_MAX_BYTES
             ]

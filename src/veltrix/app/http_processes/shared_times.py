@@ -17,6 +17,7 @@ _SLOTS_PER_BUCKET: Final = 8
 """The number of slots in which a given key can be stored."""
 _BUCKETS: Final = 1 << (limits.RATE_ADDRESSES_MAX // _SLOTS_PER_BUCKET).bit_length()
 _ARRAY_BYTES: Final = _BUCKETS * _SLOTS_PER_BUCKET * 8
+"""The size of each of the two arrays (key hashes and timestamps), at 8 bytes per slot."""
 
 
 class SharedTimes:
@@ -32,7 +33,7 @@ class SharedTimes:
         self._times = view[_ARRAY_BYTES:].cast("d")
 
     def get(self, key: str, default: float) -> float:
-        key_hash = hash(key) or 1
+        key_hash = hash(key) or 1  # 0 marks an empty slot
         first = (key_hash % _BUCKETS) * _SLOTS_PER_BUCKET
         for slot in range(first, first + _SLOTS_PER_BUCKET):
             if self._keys[slot] == key_hash:
@@ -40,7 +41,7 @@ class SharedTimes:
         return default
 
     def put(self, key: str, time_s: float) -> None:
-        key_hash = hash(key) or 1
+        key_hash = hash(key) or 1  # 0 marks an empty slot
         first = (key_hash % _BUCKETS) * _SLOTS_PER_BUCKET
         target = first
         for slot in range(first, first + _SLOTS_PER_BUCKET):

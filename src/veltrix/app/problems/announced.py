@@ -16,6 +16,7 @@ from veltrix.records.store import RecordStore
 
 KIND: Final = "announced_problems"
 _OWNER: Final = "veltrix-operator"
+"""A placeholder for the organizer id under which every record must be stored."""
 
 Announced: TypeAlias = dict[str, list[Diagnosis]]
 """The open problems that each destination has received."""

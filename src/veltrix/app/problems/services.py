@@ -100,8 +100,8 @@ class PaymentCheck:
         self._payments = RecordStore(documents, signer, entropy, _PAYMENT_KIND, PaymentRecord)
         self._clock = clock
         self._providers = providers
-        self._worked_ms: dict[str, int] = {}
-        self._failing: set[str] = set()
+        self._worked_ms: dict[str, int] = {}  # the time of each organizer's last successful probe
+        self._failing: set[str] = set()  # organizers whose account is probed until it works again
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
         now_ms, unreachable = self._clock.now_ms(), set[str]()

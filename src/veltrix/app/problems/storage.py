@@ -45,8 +45,10 @@ class StorageChecks:
                 self._damaged = [path for path in paths if await is_damaged(path)]
             finally:
                 took_s = self._clock.monotonic_s() - began_s
+                # Space the scans so that they take only a fixed share of the time.
                 self._next_scan_s = began_s + took_s / limits.DATABASE_SCAN_TIME_SHARE
         for path in self._damaged:
+            # `damaged` builds an error whose message has the form "problem; remedy".
             problem, _, remedy = str(damaged(path)).partition("; ")
             yield Diagnosis(ProblemKind.DATABASE, problem, remedy)
 

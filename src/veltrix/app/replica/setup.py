@@ -46,6 +46,7 @@ def checked_replica(config: Config) -> Replica:
     replica, data = replica_of(config), DataDirectory.of(config)
     refuse_empty_machine(data, replica)
     with suppress(PortError):  # the replicator reports these errors, and sales continue
+        # A session is one run of a replicating server. The sessions show whether another has taken over.
         replica.require_owner(replica.sessions())
     if not data.is_key_saved():
         raise Mismatch(

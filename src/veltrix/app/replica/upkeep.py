@@ -53,6 +53,7 @@ async def _replicating(directory: Path, replica: Replica | None) -> AsyncIterato
     async with _repeating(report, limits.REPLICA_STATUS_S):
         replicator.start()
         try:
+            # Wait for the first replication attempt, so that the first report includes its result.
             await asyncio.to_thread(replicator.has_tried.wait, limits.REPLICA_START_S)
             with suppress(OSError):
                 report()

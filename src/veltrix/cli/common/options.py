@@ -60,6 +60,7 @@ def configured(
     if not loaded.config.clustered:
         from veltrix.cli.common.file_ownership import hand_over_at_exit
 
+        # If root runs the command, the service's user must still be able to open the files that it creates.
         hand_over_at_exit(loaded.config.data.directory)
     ErrorOutput.tracebacks = loaded.config.logging.tracebacks
     if isolate_trial and is_trial(loaded.config):

@@ -37,7 +37,9 @@ from veltrix.planning.store import load_calibration, save_calibration
 from veltrix.ports.queries import EventView, Queries
 
 _EVENT: Final = re.compile(r"(?:(?:.*/)?(?:e|events)/(?=evt_|[^/]+/))?([^/]+)(?:/([^/]+))?/?")
+"""Matches an event id or ORGANIZER/SLUG, either alone or at the end of a URL's path."""
 _SAVED_FIELDS: Final = ("tls", "has_cache", "bandwidth_mbit", "payments_per_s")
+"""The fields of `Setup` that `--keep` saves for later runs."""
 _SAVED_CLUSTER_FIELDS: Final = (
     "cores",
     "memory_bytes",
@@ -116,7 +118,7 @@ async def _run_prediction(
             stored = saved.setup.with_provider(actual_setup.configured_payments_per_s)
             actual_setup = replace(actual_setup, **{name: getattr(stored, name) for name in saved_fields})
             if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
-                recovery = saved.recovery  # of a run in another working directory
+                recovery = saved.recovery  # saved by a run in another working directory
         with _as_usage_error():
             setup = _what_if(actual_setup, options.setup)
         if keep:
@@ -237,6 +239,7 @@ async def _measure(config: Config) -> Costs | None:
             if store_exists(config, "log.db")
             else None
         )
+        # Watch the live platform's activity, so that measuring does not compete with a sales rush.
         activity = guard.activity_of(log, None if config.clustered else owner_pid(config.data.directory))
         try:
             return await guard.unless_rush(activity, guard.measure_on_temporary_platform)
