@@ -28,6 +28,7 @@ from veltrix.ports.errors import Unavailable
 _FRESH_S: Final = 1.0
 """How long an endpoint is assumed to be alive after its last response."""
 _HAS_LEADER: Final = ("hasleader", "true")
+"""gRPC metadata that makes an etcd member without a leader fail instead of serving stale data."""
 
 
 class Caller:

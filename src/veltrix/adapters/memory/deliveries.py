@@ -98,6 +98,7 @@ class MemoryDeliveries(NoticeRows):
         )
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        """Return the mails that were only written to a file instead of being sent, newest first."""
         newest = await self.search(NoticeFilter(organizer=organizer), before, len(self._entries))
         written = (mail for mail in newest if mail.detail == WRITTEN_TO_FILE and mail.place > after)
         return [mail for mail in written if mail.notice.kind != NoticeKind.MESSAGE][:limit]
@@ -110,6 +111,7 @@ class MemoryDeliveries(NoticeRows):
         )
 
     async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        """Route open mails to the organizer's own mail account or away from it. Return how many changed."""
         self._check_open()
         misplaced = [
             entry
@@ -131,6 +133,10 @@ class MemoryDeliveries(NoticeRows):
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
+        """Execute the next page of an admin action, and return the new progress.
+
+        Raises `Fenced` unless `at` is the stored progress and `action` is the next action.
+        """
         self._check_open()
         if self._progress != at or action.seq != at.seq + 1:
             raise Fenced(f"orders are carried out up to {self._progress}, not {at}")
@@ -172,6 +178,10 @@ class MemoryDeliveries(NoticeRows):
         return Counter(entry.detail for entry in self._pending(target) if entry.notice.organizer == organizer)
 
     async def resume(self, target: str, now_ms: int) -> None:
+        """Make the pending notices of a target due now, except for follow-ups that were never claimed.
+
+        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most `FOLLOW_UPS`.
+        """
         for entry in self._pending(target):
             if entry.due_ms is not None and (entry.fence or entry.notice.partition > FOLLOW_UPS):
                 entry.due_ms = min(entry.due_ms, now_ms)
@@ -185,6 +195,7 @@ class MemoryDeliveries(NoticeRows):
         ]
 
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
+        """Record that a mail has bounced. If `due_ms` is given, the mail is retried at that time."""
         self._check_open()
         entry = self._entries.get(notice)
         if entry is not None and entry.status in (NoticeStatus.ACCEPTED, NoticeStatus.ATTEMPTING):
@@ -226,8 +237,8 @@ class MemoryDeliveries(NoticeRows):
             if entry.status is NoticeStatus.ATTEMPTING:
                 return
             entry.status, entry.due_ms, entry.detail = NoticeStatus.PENDING, now_ms, ""
-            entry.before = entry.attempts
-            entry.fence += 1
+            entry.before = entry.attempts  # earlier attempts no longer count for retries
+            entry.fence += 1  # invalidates late results of earlier attempts
             self._live[entry.notice.id] = entry
         elif entry.held:
             if kind is AdminActionKind.DROP:

@@ -94,6 +94,7 @@ class MemoryJournal:
         for row in self._rows_of_events(selection):
             added = totals_of(row.row)
             if not row.row.day.startswith(selection.month):
+                # The cash totals cover only the selected month. The other totals cover all months.
                 added = added._replace(received_minor=0, returned_minor=0, withdrawn_minor=0)
             totals[row.event, row.currency] = totals[row.event, row.currency].plus(added)
         return dict(totals)

@@ -41,6 +41,7 @@ class MemoryLedger(MemoryQueries):
         self._check_log(log)
         stored = self._tables.partitions.get(partition)
         if stored is None:
+            # A new partition has offset 0, log time 0, rules version 1, next fact 1, and nothing published.
             head = Head(partition, term, owner, 0, 0, 1, 1, 0, "", log.topic_id)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
@@ -53,6 +54,7 @@ class MemoryLedger(MemoryQueries):
         return stored.head
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+        """Take over a partition and attach it to `log`, which replaces a lost log."""
         self._check_open()
         first = first_offset(log.generation)
         stored = self._tables.partitions.get(partition)
@@ -117,6 +119,7 @@ class MemoryLedger(MemoryQueries):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
+        """Record that the facts up to `seq` are published. `times` has (seq, publication time) pairs."""
         self._check_open()
         stored = self._tables.partitions.get(partition)
         if stored is None or stored.head.term != term:
@@ -136,6 +139,10 @@ class MemoryLedger(MemoryQueries):
         reminders: bool = True,
         outlasting: bool = False,
     ) -> list[Due]:
+        """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
+
+        If `outlasting` is true, also return the holds whose event has ended before their deadline.
+        """
         self._check_open()
         tables, now_ms = self._tables, self._clock.now_ms()
         deadlines: list[Due] = []

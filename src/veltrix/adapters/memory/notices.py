@@ -87,6 +87,8 @@ class MemoryNotices(MemoryDeliveries):
         notices.
         """
         self._check_open()
+        # Follow-ups such as payment reminders (partitions up to `FOLLOW_UPS`) are meant to be due later, so
+        # they are corrected only after an attempt. `before` counts the attempts before the last replay.
         future_entries = [
             entry
             for entry in self._entries.values()
@@ -128,7 +130,7 @@ class MemoryNotices(MemoryDeliveries):
                 row = (result.outcome, result.code, result.detail, result.excerpt)
                 entry.add_row(AttemptRow(entry.attempts, started_ms, result.at_ms, *row))
             else:
-                entry.attempts -= 1
+                entry.attempts -= 1  # nothing was attempted, so undo the claim's increment
             entry.status = result.status
             entry.tried_ms = result.at_ms
             entry.due_ms = result.next_ms
@@ -153,6 +155,7 @@ class MemoryNotices(MemoryDeliveries):
         return [replace(job) for job in list(self._jobs.values())[:limit]]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
+        """Add a page of a job's notices, and move its cursor to `upto_arrival`. None finishes the job."""
         self._check_open()
         stored = self._jobs.get((job.partition, job.seq))
         if stored is None or stored.after_arrival != job.after_arrival:
@@ -173,6 +176,7 @@ class MemoryNotices(MemoryDeliveries):
         ]
 
     async def hold(self, partition: int, upto_seq: int) -> int:
+        """Hold the open notices up to fact `upto_seq` for a manual release, and return their number."""
         self._check_open()
         self._held[partition] = max(upto_seq, self._held.get(partition, 0))
         entries = [

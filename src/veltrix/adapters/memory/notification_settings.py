@@ -157,6 +157,7 @@ class MemoryNotificationSettings:
         return True
 
     async def add_action(self, action: AdminAction) -> int:
+        """Append an action and return its number. A repeated `request` id gets the existing number."""
         self._check_open()
         for stored in self._actions if action.request else ():
             if stored.request == action.request:

@@ -96,7 +96,7 @@ class Link:
 
     def on_server_message(self, _: object, message: Any) -> None:
         """Store a warning that the server sent."""
-        if (message.sqlstate or "").startswith(("01", "57")):
+        if (message.sqlstate or "").startswith(("01", "57")):  # warning, operator intervention
             self.warned = str(message.message)
 
 
@@ -126,6 +126,7 @@ async def open_link(settings: PostgresSettings, session: str, address: Address) 
         _set_tcp_timeouts(connection, settings)
         connection.add_log_listener(link.on_server_message)
         setup = "".join(f"SET {name} = '{value}';" for name, value in settings.session_settings().items())
+        # A pooler reports a fake process id at login, which differs from the real backend's.
         is_pooled = f"pg_backend_pid() <> {connection.get_server_pid()}"
         if await _is_true(connection, is_pooled, setup):
             await _require_session_pooling(link, settings, session)
@@ -151,7 +152,7 @@ async def _connection(settings: PostgresSettings, session: str, address: Address
 
 
 async def _is_true(connection: Connection, condition: str, setup: str = "") -> bool:
-    """Runs `setup` and tests a condition in one round trip. A pooler could lose a prepared statement."""
+    """Run `setup` and test a condition, without a prepared statement, which a pooler could lose."""
     return await connection.execute(f"{setup} SELECT WHERE {condition}") == "SELECT 1"
 
 
@@ -246,9 +247,9 @@ async def find_primary(
 def _remedy(errors: Collection[BaseException]) -> str:
     """Return advice for the operator. An error such as a refused login takes priority over no response."""
     states = [error.sqlstate or "" for error in errors if isinstance(error, asyncpg.PostgresError)]
-    if any(state.startswith("28") for state in states):
+    if any(state.startswith("28") for state in states):  # invalid authorization
         return "check postgres.user, its password, and the server's pg_hba.conf"
-    if "3D000" in states:
+    if "3D000" in states:  # the database does not exist
         return "run `veltrix cluster prepare`, or correct the database's name"
     if remedy := next(filter(None, map(ca_remedy, errors)), ""):
         return remedy

@@ -141,6 +141,7 @@ class DatabaseImport:
     async def mark(self, source: str, log_partitions: int) -> None:
         """Record where the data comes from, so that no process takes a partition meanwhile."""
         rows = [
+            # An empty partition: term (0, 0), offset 0, log time 0, rules version 1, next fact 1.
             (partition, 0, 0, _OWNER, 0, 0, 1, 1, 0, "", MOVING + source, log_partitions, "")
             for partition in range(log_partitions)
         ]
@@ -205,6 +206,7 @@ class DatabaseImport:
             for head in heads
         ]
         async with self._connection.transaction():
+            # The number of notices per status is spread over several rows (slots). Put it all into slot 0.
             zeros = ", ".join(f"{status} = 0" for status in statuses)
             await self._connection.execute(f"UPDATE notification.tallies SET {zeros}")
             await self._connection.execute(f"UPDATE notification.tallies SET {counts} WHERE slot = 0")

@@ -47,6 +47,7 @@ NOTICE_COLUMNS: Final = (
     "trace, expires_ms, ordered, thread"
 )
 NOTICE_PARAMETERS: Final = 14
+"""The number of notice columns that the SQL functions take: all except `thread`."""
 _SET_THREADS: Final = """
 UPDATE notification.notices n SET thread = t.thread FROM unnest($1::text[], $2::text[]) AS t(id, thread)
 WHERE n.id = t.id AND n.thread = ''
@@ -170,6 +171,7 @@ class PostgresDeliveries:
         return {NoticeStatus(status): count for status, count in await self._read(_STATUSES, partition, seq)}
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        """Return the mails that were only written to a file instead of being sent, newest first."""
         rows = await self._read(_UNSENT, organizer, after, before or sys.maxsize, limit)
         return [_delivery(row) for row in rows]
 
@@ -189,6 +191,10 @@ class PostgresDeliveries:
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
+        """Execute the next page of an admin action, and return the new progress.
+
+        The SQL function takes 20 values for the action and its filter, and then the new notices' columns.
+        """
         wanted = _selected_by(action)
         values = (
             *(action.seq, at.seq, at.place, action.kind.value, now_ms, action.created_ms, limits.ACTION_PAGE),
@@ -209,6 +215,7 @@ class PostgresDeliveries:
         return bool(await self._write(query, (seq, at.seq, at.place)))
 
     async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        """Route open mails to the organizer's own mail account or away from it. Return how many changed."""
         account = account_target(organizer)
         values = (account, EMAIL, organizer) if own_account else (EMAIL, account, organizer)
         return int((await self._write(_REROUTE, values))[0][0])
@@ -232,9 +239,14 @@ class PostgresDeliveries:
         return {row[0]: row[1] for row in await self._read(query, target, organizer)}
 
     async def resume(self, target: str, now_ms: int) -> None:
+        """Make the pending notices of a target due now, except for follow-ups that were never claimed.
+
+        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most `FOLLOW_UPS`.
+        """
         await self._write(_RESUME, (target, now_ms))
 
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
+        """Record that a mail has bounced. If `due_ms` is given, the mail is retried at that time."""
         await self._write(_MARK_RETURNED, (notice, detail, due_ms))
 
     async def change_target(self, target: Target) -> bool:

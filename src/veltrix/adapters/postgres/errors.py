@@ -20,6 +20,7 @@ from veltrix.ports.errors import (
     Unavailable,
 )
 
+# SQLSTATE codes. Those that begin with VX are raised by our own SQL functions.
 FENCED: Final = "VX001"
 REJECTED: Final = "VX002"
 MISMATCH: Final = "VX003"
@@ -45,6 +46,7 @@ def is_lost(error: BaseException) -> bool:
         return True
     if isinstance(error, asyncpg.PostgresError):
         state = error.sqlstate or ""
+        # The 57P codes: shutdown, crash, not accepting connections, and idle session timeout.
         return state == READ_ONLY or state in ("57P01", "57P02", "57P03", "57P05")
     return isinstance(error, (*_CLIENT_ERRORS, OSError)) and not isinstance(error, ValueError)
 
@@ -85,8 +87,9 @@ def _server_error(error: asyncpg.PostgresError, state: str, writing: bool) -> Po
         return Rejected(f"PostgreSQL refuses the change: {constraint or type(error).__name__} ({state})")
     if writing and state in _AMBIGUOUS_STATES:
         return OutcomeUnknown(f"interrupted before the answer: {error}")
-    if state == "42501":
+    if state == "42501":  # insufficient privilege
         return Mismatch(f"{error}: {_OTHER_ROLE}")
+    # A schema, table, function or column is missing, or is not defined as expected.
     if state == "3F000" or state.startswith(("42P", "428")) or state == "42703":
         return Mismatch(f"{error}: {_PREPARE}")
     return Unavailable(f"PostgreSQL refused: {error} ({state})")

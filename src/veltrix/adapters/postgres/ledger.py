@@ -132,6 +132,7 @@ class PostgresLedger(PostgresQueries):
             await asyncio.gather(ending, return_exceptions=True)
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+        """Take over a partition and attach it to `log`, which replaces a lost log."""
         self._check_open()
         self._written.clear()
         first = first_offset(log.generation)
@@ -166,6 +167,7 @@ class PostgresLedger(PostgresQueries):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
+        """Record that the facts (domain events) up to `seq` are published. `times` has (seq, time) pairs."""
         self._check_open()
         values = (partition, term.epoch, term.revision, seq, *columns(times, 2))
         await self._postgres.write(lambda connection: connection.fetchval(_RELAYED, *values))
@@ -179,6 +181,10 @@ class PostgresLedger(PostgresQueries):
         reminders: bool = True,
         outlasting: bool = False,
     ) -> list[Due]:
+        """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
+
+        If `outlasting` is true, also return the holds whose event has ended before their deadline.
+        """
         values = (partition, before_ms, self._now_ms(), limit, reminders, outlasting)
         return [Due(*row) for row in await self._rows(_DUE, *values)]
 

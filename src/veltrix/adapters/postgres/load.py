@@ -122,7 +122,7 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
         event = event_of(tuple(row))
         event_pools = pools[event.id]
         ordered = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
-        state = EventState(event, ordered, row[11], decode_uses(row[12]))
+        state = EventState(event, ordered, row[11], decode_uses(row[12]))  # columns next_seat and code_uses
         loaded.events[event.id] = state
         if event.spec.hall is not None:
             state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))

@@ -72,8 +72,9 @@ WHERE (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.th
             OR a.status IN ('pending', 'unknown') AND a.due_ms <= ?2 + {limits.MAIL_ORDER_WAIT_MS})
     END
 """
-"""The subquery for the time until which mail `n` waits for earlier mails about the same ticket order, or
-NULL.
+"""The subquery for the time until which mail `n` waits for earlier mails `a` about the same order, or NULL.
+
+`NoticeEntry.blocks` in the memory adapter explains the rule. Each claim and its result add 2 to `fence`.
 """
 _DUE: Final = f"""
 SELECT due_ms, place, status, attempts, fence, tried_before, {NOTICE_COLUMNS},
@@ -83,6 +84,7 @@ WHERE {TARGET} = ?1 AND due_ms <= ?2 AND due_ms >= ?3 AND (due_ms > ?3 OR place 
 ORDER BY due_ms, place LIMIT ?5
 """
 _FROM_START: Final = (-(2**62), 0)
+"""A paging cursor (due_ms, place) that precedes every notice."""
 _END_DISABLED: Final = f"""
 UPDATE notices SET status = 'dead', due_ms = NULL, detail = ?, fence = fence + 1
 WHERE {TARGET} = ? AND status = ? AND (status = 'pending' OR due_ms > 0) AND {WAITING}
@@ -105,6 +107,7 @@ _PROBE: Final = """
 UPDATE targets SET state = 'half_open', blocked_until_ms = ?, version = version + 1
 WHERE name = ? AND state IN ('open', 'half_open')
 """
+"""Blocks a failing target while a single trial notice tests whether it works again."""
 _CORRECT_NOTICE_TIMES: Final = f"""
 UPDATE notices
 SET due_ms = CASE WHEN attempts = coalesce(tried_before, 0) THEN ?1 ELSE ?1 + max(0, due_ms - tried_ms) END,
@@ -178,7 +181,7 @@ def claim(
             due, postponed = _due(connection, target, now_ms, max_count)
             candidates += due
             wrote |= postponed
-    candidates.sort(key=lambda row: row[:2])
+    candidates.sort(key=lambda row: row[:2])  # by (due_ms, place)
     taken = candidates[:limit]
     if not taken:
         return [], wrote
@@ -200,6 +203,7 @@ def claim(
 
 
 def _claim_limit(target_limit: ConcurrencyLimit, limit: int, state: str, paced_ms: float, now_ms: int) -> int:
+    """Return how many notices a target may be sent now. A failing target gets at most one, as a trial."""
     max_count = min(target_limit.most, limit) if state == TargetState.CLOSED else min(target_limit.most, 1)
     if target_limit.rate_per_s:
         max_count = min(
@@ -234,15 +238,17 @@ def _due(
 
 
 def _has_open_predecessor(connection: sqlite3.Connection, row: tuple[Any, ...]) -> bool:
-    notice = notice_of(row[6:-1])
+    notice = notice_of(row[6:-1])  # the `NOTICE_COLUMNS` within a row of `_DUE`
     return bool(connection.execute(_HAS_PREDECESSOR, (notice.target, notice.event, notice.seq)).fetchone()[0])
 
 
 def _expire_leases(
     connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimits, deltas: StatusDeltas
 ) -> bool:
-    """Ends attempts whose lease ran out. The notice may have been sent, so the outcome is unknown
-    (`notification/retry.py`)."""
+    """End the attempts whose lease has expired, and return whether there were any.
+
+    The notice may have been sent, so the outcome is unknown (`notification/retry.py`).
+    """
     lost = connection.execute(_EXPIRED_LEASES, (now_ms,)).fetchall()
     rows = []
     for place, target, attempts, tried_ms in lost:
@@ -318,6 +324,7 @@ def finish(
             row = (result.outcome, code, result.detail, result.excerpt)
             attempts.append((place, attempt_count, started_ms, at_ms, *row))
         next_ms = NONE if result.next_ms is None else result.next_ms
+        # A result without an outcome is not an attempt, so undo the claim's increment.
         rows.append((place, new_status, next_ms, result.detail, at_ms, attempt_count - (not result.outcome)))
         if ordered and new_status not in ("pending", "attempting", "unknown"):
             finished.append((place, at_ms))
@@ -353,6 +360,7 @@ def advance_queues(connection: sqlite3.Connection, now_ms: int) -> None:
 
 
 def _advance_queue(connection: sqlite3.Connection, queue: tuple[str, str], now_ms: int) -> None:
+    """Make the first notice of a (target, event) queue due, if it is pending and has no due time."""
     first = connection.execute(_QUEUE_HEAD, queue).fetchone()
     if first is not None and first[1] == "pending" and first[2] is None:
         connection.execute(_SET_DUE, (now_ms, first[0]))

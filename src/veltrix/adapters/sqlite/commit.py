@@ -76,6 +76,8 @@ ON CONFLICT (event) DO UPDATE SET next_seat = excluded.next_seat, code_uses = ex
 SELECT RAISE(ABORT, 'no_event') FROM json_each(NEW.head, '$.registered')
 WHERE NOT EXISTS (SELECT 1 FROM events WHERE id = value);
 """
+# A pool is a capacity that ticket types share. Its ceiling is the limit for `taken`: the capacity, or what
+# was already taken when the capacity was lowered.
 # No upsert here: its CHECK would see the row to be inserted, which does not have the final ceiling.
 _POOLS: Final = """
 SELECT RAISE(ABORT, 'pool_in_use')
@@ -163,6 +165,7 @@ SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each(NEW.head, '$.spots')
 WHERE value ->> 1 IS NOT NULL;
 """
 _PARTS: Final = (("d", _DECISION), ("f", _FACT), ("r", _REGISTRATION), ("s", _TICKET))
+"""The column prefix and the columns of each part of a row in the table `batch`."""
 _FILLERS: Final = tuple((NONE,) * len(columns.split(", ")) for _, columns in _PARTS)
 _COLUMNS: Final = ", ".join(chain.from_iterable(_names(*part) for part in _PARTS))
 _EMPTY: Final = "INSERT INTO batch (id) VALUES (0);"
@@ -259,6 +262,7 @@ def _head(changes: Changes, written: Mapping[str, Event], repeats: bool) -> str:
         "guests": guests_of(changes.registrations),
         "spots": occupied_seat_rows(changes),
         "repeats": repeats,
+        # The registrations that may be stored already; see `_UNINDEX_CHANGED`.
         "again": [registration.id for registration in changes.registrations if registration.version > 1],
     }
     return encode_plain(head).decode()
@@ -328,6 +332,7 @@ def _registrations(
     for registration, snapshot in zip(changes.registrations, snapshots, strict=True):
         deadline_ms, ends_ms = registration.hold_deadline_ms, NONE
         if deadline_ms is not None:
+            # Convert the hold's duration to an end time on the steady clock.
             ends_ms = steady_ms + deadline_ms - registration.changed_ms
         rows.append(
             (

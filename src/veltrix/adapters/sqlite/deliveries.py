@@ -177,6 +177,7 @@ class SqliteDeliveries(FileStore):
             return {NoticeStatus(status): count for status, count in rows}
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
+        """Return the mails that were only written to a file instead of being sent, newest first."""
         with self._snapshots.now() as connection:
             rows = connection.execute(_UNSENT, (organizer, after, before or sys.maxsize, limit)).fetchall()
         return [_delivery(row) for row in rows]
@@ -198,10 +199,14 @@ class SqliteDeliveries(FileStore):
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
+        """Execute the next page of an admin action, and return the new progress.
+
+        Raises `Fenced` unless `at` is the stored progress and `action` is the next action.
+        """
         deltas: StatusDeltas = Counter()
         resume_after = 0
         async with self._writer.transaction() as connection:
-            counts, self._counts = self._counts, None
+            counts, self._counts = self._counts, None  # a failed commit must force a recount
             current = Progress(*connection.execute("SELECT seq, place FROM progress").fetchone())
             if current != at or action.seq != at.seq + 1:
                 raise Fenced(f"admin actions are carried out up to {current}, not {at}")
@@ -224,6 +229,7 @@ class SqliteDeliveries(FileStore):
             return connection.execute(query, (seq, at.seq, at.place)).rowcount == 1
 
     async def reroute(self, organizer: str, *, own_account: bool) -> int:
+        """Route open mails to the organizer's own mail account or away from it. Return how many changed."""
         account = account_target(organizer)
         values = (account, EMAIL, organizer) if own_account else (EMAIL, account, organizer)
         conditions = (WAITING, "status = 'attempting'")  # two, so that each uses its index
@@ -252,13 +258,18 @@ class SqliteDeliveries(FileStore):
             return dict(connection.execute(query, (target, organizer)))
 
     async def resume(self, target: str, now_ms: int) -> None:
+        """Make the pending notices of a target due now, except for follow-ups that were never claimed.
+
+        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most `FOLLOW_UPS`.
+        """
         async with self._writer.transaction() as connection:
             connection.execute(_RESUME, (target, now_ms))
 
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
+        """Record that a mail has bounced. If `due_ms` is given, the mail is retried at that time."""
         status = "refused" if due_ms is None else "pending"
         async with self._writer.transaction() as connection:
-            counts, self._counts = self._counts, None
+            counts, self._counts = self._counts, None  # a failed commit must force a recount
             accepted = connection.execute(
                 _MARK_RETURNED, (status, detail, due_ms, notice, "accepted")
             ).rowcount

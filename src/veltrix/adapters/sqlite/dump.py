@@ -89,10 +89,12 @@ def _uncompressed(row: tuple[Any, ...]) -> tuple[Any, ...]:
 
 
 def _convert_notice(row: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Convert the column `ordered` to a boolean."""
     return (*row[:-1], bool(row[-1]))
 
 
 def _convert_endpoint(row: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Convert the columns `ordered` and `enabled` to booleans."""
     return (*row[:4], bool(row[4]), *row[5:7], bool(row[7]), *row[8:])
 
 

@@ -135,6 +135,8 @@ class SqliteLedger(SqliteQueries):
         self._clock = clock
         self._writer = None if database.read_only else Writer(database)
         self._committed_events: dict[str, Event] = {}
+        # Bloom filters that rule out unknown commands and people without a query. `_newest` caches the
+        # decisions that are not indexed yet, and `_blocks` lists the index's id ranges (`decision_index.py`).
         self._key_filters = LedgerKeyFilters(self._blocks, self._newest)
         self._began_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
         if self._writer is not None:
@@ -174,6 +176,7 @@ class SqliteLedger(SqliteQueries):
         return head_of(row)
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+        """Take over a partition and attach it to `log`, which replaces a lost log."""
         first = first_offset(log.generation)
         async with self._require_writer().transaction() as connection:
             self._committed_events.clear()
@@ -251,6 +254,10 @@ class SqliteLedger(SqliteQueries):
         reminders: bool = True,
         outlasting: bool = False,
     ) -> list[Due]:
+        """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
+
+        If `outlasting` is true, also return the holds whose event has ended before their deadline.
+        """
         values = (partition, before_ms, self._steady_ms(), limit, reminders, outlasting)
         with self._snapshots.now() as connection:
             rows = connection.execute(_DUE, values).fetchall()
@@ -343,6 +350,7 @@ def _insert_partition(
 def _record_publish_times(
     connection: sqlite3.Connection, partition: int, times: Sequence[tuple[int, int]]
 ) -> None:
+    """Store the (sequence number, publication time) pairs of the facts that are newly relayed."""
     row = connection.execute(
         "SELECT relayed_seq FROM partitions WHERE partition = ?", (partition,)
     ).fetchone()

@@ -321,13 +321,13 @@ class SqliteQueries:
         return committed and committed[0], published and published[0]
 
     async def barrier(self) -> None:
-        """Does nothing: reads in a single process are always linearizable."""
+        """Only check that the file is open, because reads of a local file are never stale."""
         with self._snapshots.now():
             pass
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
         async with self._snapshots.scan() as connection:
-            connection.execute("SELECT count(*) FROM partitions").fetchone()
+            connection.execute("SELECT count(*) FROM partitions").fetchone()  # pins the read snapshot
             for table, query in _ROWS:
                 if table == "spots" and not connection.execute("PRAGMA table_info(spots)").fetchall():
                     continue  # a file of an earlier release, opened read-only
@@ -352,6 +352,7 @@ class SqliteQueries:
             return None if row is None else self._view(connection, row)
 
     def _view(self, connection: sqlite3.Connection, row: tuple[Any, ...]) -> EventView:
+        """Build an event's view from a row of `EVENT_COLUMNS` (0: id, 1: partition, 12: code uses)."""
         (next_offset,) = connection.execute(_NEXT_OFFSET, (row[1],)).fetchone()
         if (cached := self._views.get(row[0])) and cached.next_offset == next_offset:
             return cached

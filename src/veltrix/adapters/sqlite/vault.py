@@ -74,6 +74,7 @@ class SqliteVault(FileStore):
         async with self._writer.transaction() as connection:
             (last,) = connection.execute(_LAST).fetchone()
             if last is None:
+                # 31 random bits above a 32-bit counter fit into SQLite's signed 64-bit integers.
                 last = int.from_bytes(os.urandom(4), "big") >> 1 << _NUMBER_BITS
             # sqlite3 binds a bytearray in a quarter of the time that bytes take.
             rows = [(number, bytearray(b"\x01" + key)) for number, key in enumerate(keys, last + 1)]

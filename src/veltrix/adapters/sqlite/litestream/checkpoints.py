@@ -58,6 +58,7 @@ class Checkpoints:
         frame_bytes = _FRAME_HEADER_BYTES + writer.execute("PRAGMA page_size").fetchone()[0]
         if wal.stat().st_size <= _WAL_HEADER_BYTES + frame_bytes:
             return
+        # Litestream must copy the new transactions out of the WAL first.
         daemon.capture(path, limits.REPLICA_UPLOAD_S)
         with writer:
             writer.execute("BEGIN IMMEDIATE")

@@ -28,7 +28,7 @@ VERSION: Final = (0, 5, 18)
 """The tested version, which `veltrix setup` installs."""
 SNAPSHOT: Final = 9
 """The compaction level at which Litestream stores full snapshots."""
-_NEVER: Final = "876000h"
+_NEVER: Final = "876000h"  # 100 years
 _WITH_LIFELINE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9 0) & exec "$@"', "sh")
 """A shell wrapper that kills its command when standard input closes, so that it never outlives this
 process.

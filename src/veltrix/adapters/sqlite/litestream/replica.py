@@ -50,6 +50,7 @@ class Replica:
         self.retention_s = retention_s
         self.directory = files[LOG].path.parent
         self.storage = files[LOG].storage
+        # All distinct storages, with the command log's storage last.
         self.storages = [*{file.storage for file in files.values()} - {self.storage}, self.storage]
         version = installed_version()
         if version != legacy.VERSION and not VERSION <= version < (0, 6):
@@ -66,7 +67,7 @@ class Replica:
         )
 
     def sessions(self) -> list[Session]:
-        """The complete sessions, the oldest first."""
+        """Return the complete sessions, oldest first. `Session()` stands for the files of release 0.9.0."""
         return ([Session()] if self.storage.names(LOG) else []) + marked_sessions(self.storage)
 
     def log_id(self) -> str:
@@ -79,6 +80,7 @@ class Replica:
         claim = Claim.load(self.directory)
         if not sessions:
             return
+        # Release 0.9.0 stored no log id. Its replica counts as ours if the local log has a manifest.
         if sessions[-1].log != self.log_id() and (
             sessions[-1].log or not read_manifest(self.files[LOG].path)
         ):
@@ -86,6 +88,7 @@ class Replica:
         if sessions[-1] <= claim.session:
             return
         successors = {session.generation: session for session in sessions if session > claim.session}
+        # Each marker file holds the time up to which that successor has its predecessor's data.
         times_ms = [
             int(self.storage.read(f"{GENERATIONS}/{session}{COMPLETE}")) for session in successors.values()
         ]

@@ -109,6 +109,7 @@ class Replicator:
         for storage in replica.storages:
             storage.prepare(GENERATIONS, is_new=read_manifest(replica.files[LOG].path) is None)
         replica.storage.prepare(FILES, is_new=False)
+        # An earlier session was uploaded, but a storage has no marker: somebody has deleted the replica.
         if last.started_ms and self.status.synced_ms and not all(map(marked_sessions, replica.storages)):
             self.status.emptied_ms, self.status.synced_ms, self.status.restored_ms = _now_ms(), 0, 0
         return Session(last.generation, max(_now_ms(), last.started_ms + 1), replica.log_id())
@@ -142,6 +143,7 @@ class _Uploader:
         self._replica, self.session = replica, session
         self.litestream = replica.litestream(session)
         self._paths = {name: file.path for name, file in replica.files.items()}
+        # These connections only poll `PRAGMA data_version`, to detect changed databases.
         self._watchers = {
             name: stack.enter_context(closing(connect_existing(path))) for name, path in self._paths.items()
         }
@@ -156,6 +158,7 @@ class _Uploader:
         self._versions: dict[str, int] = {}
         self._manifest_transactions: dict[str, int] = {}
         self._copying: Future[int] | None = None
+        # When the last complete copy of users' files began, and the version of `documents.db` at that time.
         self._files_ms, self._files_version = 0, -1
         self._ledger_due_s = self._ownership_check_due_s = 0.0
         self._is_published = False

@@ -44,6 +44,7 @@ def is_ledger_ahead(directory: Path) -> bool:
         directory / "ledger.db", schema.KIND, "partitions", heads_query
     ):
         last_decided = next_offset - first_offset(generation) - 1
+        # A record's id has the partition in its high bits, and the offset in its low 48 bits.
         query = f"SELECT 1 FROM records WHERE id = {partition << 48 | last_decided}"
         if (
             ledger_topic_id == topic_id
@@ -79,12 +80,15 @@ def align_notices(directory: Path, *, is_outdated: bool) -> None:
     last_action_seq = (actions and actions[0][0]) or 0
     heads_query = "SELECT partition, next_seq - 1 FROM partitions"
     last_seqs = dict(rows_of(directory / "ledger.db", schema.KIND, "partitions", heads_query))
+    # Notices of admin actions use pseudo-partitions, and are numbered by their action. An action that resends
+    # tickets has a range of `TICKETS_AGAIN_MAX` numbers.
     last_seqs[ACTION_PARTITION] = last_seqs[MESSAGE_PARTITION] = last_action_seq
     last_seqs[TICKETS_PARTITION] = (last_action_seq + 1) * limits.TICKETS_AGAIN_MAX - 1
     after_last_seq = "WHERE partition = ?1 AND seq > ?2"
     with closing(connect_existing(directory / "notices.db")) as connection:
         connection.execute("BEGIN IMMEDIATE")
         for (partition,) in connection.execute("SELECT DISTINCT partition FROM notices").fetchall():
+            # Further pseudo-partitions, such as those of reminders, follow the partition of their fact.
             if (origin := fact_partition_of(partition)) in last_seqs:
                 last_seqs[partition] = last_seqs[origin]
         for statement in (
