@@ -51,6 +51,7 @@ def setup(
 
     def show_key() -> None:
         save_key(SYSTEM_FILE, verify=not yes)
+        # Files that root has just created must belong to the owner of the data directory.
         hand_over(settings.config.data.directory)
 
     steps = list(plan(settings, _ask_password, show_key))
@@ -101,6 +102,7 @@ def _print_sign_in(config: Config) -> None:
         console = f"{config.http.url()}/console"
         if await sign_ins.members.has_any():
             return f"Sign in at {console}"
+        # No member exists yet, so the link is not tied to an e-mail address.
         link = f"{console}/sign-in/{await sign_ins.link('')}"
         return f"Open this link to sign in. It works once, for 15 minutes:\n\n  {link}"
 

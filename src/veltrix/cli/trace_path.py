@@ -201,6 +201,7 @@ async def registration_timeline(sources: Sources, registration: str) -> Registra
     by_offset: dict[int, list[Delivery]] = {}
     for delivery in reversed(notices):
         seq = delivery.notice.seq
+        # Read the one fact that caused the notice, to find the log offset of its command.
         facts = await sources.queries.facts(partition, seq - 1, 1)
         if facts and facts[0].seq == seq:
             offsets.add(facts[0].offset)
@@ -243,6 +244,7 @@ async def _trace_command(
             envelope = None
     decided = await sources.queries.decision(envelope.id) if envelope is not None else None
     decision = decided[0] if decided is not None else None
+    # `head` is the partition's stored position; `relayed_seq` is the number of its last published fact.
     relayed = head.relayed_seq if head is not None else 0
     trace = CommandTrace(
         offset,

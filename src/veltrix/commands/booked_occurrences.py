@@ -228,6 +228,7 @@ class BookingLookup:
                 continue
             registrations.append(loaded)
             rebooked = [loaded.account.rebooked.to] if loaded.account and loaded.account.rebooked else []
+            # Extending `ids` makes this loop visit the newly found registrations too.
             ids += [key for key in (*transferred_registration_ids(loaded), *rebooked) if key not in known]
             known.update(ids[len(known) :])
         return registrations
@@ -317,8 +318,11 @@ class BookingLookup:
             for share in shares
             if share.own is not None and share.own.fact.kind is FactKind.REGISTRATION_CONFIRMED
         }
+        # Retry if the booking is changed concurrently. Setting `due_ms` schedules its processing.
         while paid.booking is not UNSET and (record := await self._bookings.get(organizer, paid.booking)):
             booking = record.value
+            # `announced` lists the registrations with a queued confirmation mail, if a bank transfer came in
+            # parts.
             is_final = booking.stage is BookingStage.CONFIRMED and not booking.announced
             if is_final or not (record.document.due_ms or confirmed):
                 return
@@ -427,6 +431,7 @@ def refund_and_fee_if_cancelled(
         )
         before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
         own_fee_minor = after.fee_minor - before.fee_minor
+        # The amount that the cancellation frees, which is split into a fee and a refund.
         released_minor = own_fee_minor + after.owed_minor - before.owed_minor
         share_minor = min(released_minor, fees.get(registration.id, own_fee_minor))
         refund_minor += before.owed_minor + released_minor - share_minor

@@ -48,12 +48,14 @@ class AccessCodeLookup:
         """Return the event's access code for this text, or None. Raises `Problem` too_many_codes."""
         name = resolve_code_name(cached_event, text)
         code = find_code(cached_event.event.spec, name)
+        # A valid code that is not among the organizer-chosen codes is a single-use code.
         if code is not None and cached_event.event.spec.access_code(name) is None:
             return code
         event, address = cached_event.event.id, self._guesses.address(request.scope, request.headers)
         if code is not None:
             wait_s = self._guesses.wait_s(address, event)
         else:
+            # Count the wrong guess. Repeating the same wrong code counts only once.
             wait_s = self._guesses.take(address, event, once=name)
         if wait_s:
             raise Problem("too_many_codes").retry_after(wait_s)

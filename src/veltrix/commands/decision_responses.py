@@ -123,6 +123,7 @@ class DecisionResponses:
         with suppress(PortError):
             event = (await self._event_cache.find(registration.event)).event
             add_payments(add_details(body, registration, event.spec), statement_of(event, registration), {})
+            # Add the decrypted personal data to `body`.
             row_out(body, *await decrypt_registrations(self._vault, [registration]))
             await self._notes.add_to(event.organizer, [body])
 
@@ -137,6 +138,7 @@ class DecisionResponses:
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
             ahead = await self._waitlists.ahead(registration, result_fact.partition)
+        # `holder` is a counter of transfers, so the link stops working when the registration is transferred.
         link = self._signer.link(registration.id, registration.holder)
         registration_body = add_details(registration_out(registration, self._signer, ahead), registration)
         registration_body.payment = opening_balance_out(registration)

@@ -60,6 +60,7 @@ class DecisionOperations:
     ) -> JsonResponse[Registered | Changed | EventOut | CheckedIn | Erased]:
         """Respond with the decision, or with 202 and the queue position if the wait times out."""
         receipt, fingerprint = self.receipt(request)
+        # Called only to reject unknown query parameters.
         request.query()
         preferred = parse_prefer(request.headers.get(b"prefer"))
         wait_s = self._submitter.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
@@ -114,10 +115,13 @@ class DecisionOperations:
         decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
         if decided is not None:
             decided.replayed = receipt.offset not in (decided.decision.offset, OFFSET_UNKNOWN)
+            # An accepted command without a fact (`own`) changed nothing.
             if decided.own is None and decided.decision.outcome is Outcome.ACCEPTED:
                 await self._check_holder(decided.decision)
             return decided
         if receipt.offset < self._submitter.gateway.progress[receipt.partition].next_offset:
+            # Read the stored position before reading the decision again, so that a commit in between is not
+            # missed.
             head = await self._queries.head(receipt.partition)
             decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
             if decided is None and head is not None and head.next_offset > receipt.offset:
@@ -132,6 +136,7 @@ class DecisionOperations:
         if not decision.subject.startswith(REGISTRATION):
             return
         registration = await self._queries.registration(decision.subject)
+        # Without an earlier holder version, the registration was never transferred.
         if registration is None or version_before(registration.holder, registration.holder_skips) == 0:
             return
         # A decision dated in the future came from a wrong clock, so its time cannot show what happened first.

@@ -25,7 +25,9 @@ from veltrix.ports.vault import Vault
 from veltrix.web.problems import Problem
 
 REGISTER: Final = "POST /v1/events/{event}/registrations"
+"""The route of a new registration, which is one input of its command id."""
 PUBLIC: Final = "public"
+"""The credential in the command id of an anonymous request."""
 _CONCURRENT_READS_MAX: Final = 32
 _RETRY_S: Final = 1.0
 
@@ -65,6 +67,7 @@ class EventCache:
         self._entries: OrderedDict[str, CachedEvent] = OrderedDict()
         self._loading: dict[str, asyncio.Future[CachedEvent | None]] = {}
         self._updated_while_loading: dict[str, Event] = {}
+        # Counts how often facts were missed, so that a read can detect a gap that occurred while it ran.
         self._gaps_by_partition = Counter[int]()
         self._read_slots = asyncio.Semaphore(_CONCURRENT_READS_MAX)
         self._refreshing: set[asyncio.Task[None]] = set()
@@ -82,6 +85,7 @@ class EventCache:
             return None
         if entry is not None:
             self._entries.move_to_end(event)
+            # `buggify` forces occasional reloads in simulation tests.
             if (entry.stale or buggify("directory.forget")) and event not in self._loading:
                 self._refresh(event)
         return entry

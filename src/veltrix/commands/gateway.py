@@ -45,6 +45,7 @@ _log = get_logger("registration")
 
 SWEEP_S: Final = 0.5
 _CONCURRENT_READ_BACKS_MAX: Final = 64
+"""How many requests whose reply was lost may read their decision from the ledger at once."""
 _RETRY_AFTER_HALT_S: Final = 30
 _RETRY_AFTER_MAX_S: Final = 30
 _RETRY_AFTER_UPGRADE_S: Final = 60
@@ -103,8 +104,10 @@ class CommandGateway:
         self._meters = meters
         self._tracer = tracer
         self.appends = AppendHealth(clock, log.identity.partitions)
+        # Requests that appended a command, by command id plus fingerprint (the hash of the request body).
         self._waiters: dict[str, list[ReplyFuture]] = {}
         self._deadlines = Deadlines()
+        # Requests that poll for the decision of an earlier command, by command id.
         self._watchers: dict[str, list[ReplyFuture]] = {}
         self._read_back_slots = asyncio.Semaphore(_CONCURRENT_READ_BACKS_MAX)
         self.held = 0  # the number of requests that are waiting for a decision
@@ -318,6 +321,7 @@ class CommandGateway:
             self.appends.record_check(self._settings.current.log_problem())
             for progress in self.progress:
                 progress.update_statistics(now_s, crowded=self.intake.waiting)
+                # Report the length and age of the partition's backlog.
                 self._meters.line(progress.partition, progress.undecided, progress.oldest_s)
                 self._offset_waiters[progress.partition].sweep(progress.next_offset)
             self._deadlines.wake_passed(self._offsets_at_last_sweep)
@@ -530,6 +534,7 @@ class OffsetWaiters:
 
     def __init__(self) -> None:
         self._heap: list[tuple[int, int, ReplyFuture]] = []
+        # A serial number breaks ties in the heap, because futures cannot be compared.
         self._number = 0
         self._passed_before = 0
 

@@ -15,11 +15,14 @@ from typing import Final
 
 _STARTS_PER_STEP: Final = 50  # their work takes about 15 ms
 _STARTS_BESIDE_OTHERS: Final = 5
+"""Replaces `_STARTS_PER_STEP` while requests other than registrations are running."""
 _READS_PER_START: Final = 2
+"""How many registration requests are parsed for each registration that starts."""
 _OTHERS_PER_STEP: Final = 8  # a buyer's own page takes about 1 ms
 _BYPASSES_PER_STEP: Final = 10
 _STEPS_YIELDED_MAX: Final = 12  # enough for the pages that one step's registrations lead to, twice over
 _SAMPLE_MAX: Final = 10_000
+"""`DemandEstimator` resets its counts after this many registrations."""
 
 
 class Stage(IntEnum):

@@ -81,9 +81,11 @@ class KeyReserve:
             self._refilling = asyncio.create_task(self._fill(), name="key-reserve")
 
     async def _fill(self) -> None:
+        # Logs repeated failures, and computes the backoff delay.
         failure_log = _log.trouble("keys_not_reserved", _RETRY_MIN_S, _RETRY_MAX_S)
         while len(self._keys) <= self._low:
             try:
+                # Simulation tests sometimes use a tiny block, so that the reserve runs empty.
                 block = 3 if buggify("reserve.tiny_block") else self._block
                 self._keys.extend(await self._vault.reserve(block))
             except PortError as error:

@@ -60,6 +60,7 @@ from veltrix.web.problems import Problem
 _log = get_logger("registration")
 _GLOBAL_OWNER: Final = "-"  # no organizer has this name
 _ATTEMPTS: Final = 10
+"""How often to try updating a mailbox's count when concurrent writes conflict."""
 _WITH_RECEIPT: Final = (
     AddTicket,
     Cancel,
@@ -70,6 +71,7 @@ _WITH_RECEIPT: Final = (
     ReleaseHold,
     Transfer,
 )
+"""Commands whose confirmation mail counts against `Allowance.RECEIPTS`."""
 
 
 class Allowance(StrEnum):
@@ -269,6 +271,7 @@ class MailLimit:
         )
 
     async def _count_receipts(self, envelope: Envelope, registration: Registration) -> None:
+        """Count the confirmation mails of a change, and record the recipients whose mail must be withheld."""
         request = self._request(Allowance.RECEIPTS, envelope)
         withheld = [
             person
@@ -316,6 +319,9 @@ class MailLimit:
         return True
 
     async def _count(self, mailbox: str, request: MailRequest) -> bool:
+        """Add the request to the mailbox's stored count if the quota allows it, and return whether it is
+        counted.
+        """
         for _ in range(_ATTEMPTS):
             record, now_ms = await self._records.get(_GLOBAL_OWNER, mailbox), self._ports.clock.now_ms()
             since_ms = now_ms - limits.MAIL_LIMIT_WINDOW_MS

@@ -24,6 +24,7 @@ from veltrix.ports.system import Clock
 
 _RATE_SPAN_MIN_S: Final = 1.0
 _RATE_SPAN_S: Final = 4.0
+"""The length of the sliding window over which the decision rate is measured."""
 _BLEND_S: Final = 2.0
 """For this long after the ramp-up, the measured rate is blended with that of the previous rush."""
 _RAMP_UP_MIN_S: Final = 0.5
@@ -32,6 +33,7 @@ _PEAK_SAMPLES: Final = 3
 _RUSH_MIN: Final = 500
 """After this many decisions, the ramp-up is over and the rate counts as steady."""
 _RUSH_MIN_S: Final = 1.0
+"""A rush must be steady for this long before its rate is used to estimate the next rush."""
 
 
 class PartitionProgress:
@@ -67,6 +69,7 @@ class PartitionProgress:
         self.rate_per_s = 0.0
         self.oldest_s = 0.0  # the age of the oldest undecided command
         self.stands_s = 0.0  # how long commands have waited without any decision
+        # The time and offset at which the partition last advanced or was idle.
         self._moved_s: float | None = None
         self._moved_offset = 0
         self._lag = Lag()
@@ -76,6 +79,7 @@ class PartitionProgress:
         self._steady_since: tuple[float, int] | None = None
         self._last_ramp_up_s = self._ramp_up_left_s = 0.0
         self._samples: deque[tuple[float, int]] = deque()
+        # The log offsets of the new registrations that this process appended, by event id.
         self._by_event: dict[str, deque[int]] = {}
 
     @property

@@ -59,6 +59,7 @@ class Settings:
     key_block: int = limits.KEY_BLOCK
     """How many encryption keys for personal data are reserved at a time."""
     keys_reserved_low: int = limits.KEYS_RESERVED_LOW
+    """More keys are reserved when only this many are left."""
     stop_timeout_s: float = 15.0
     apple_passes: WalletPassFiles | None = None
     google_passes: WalletPassLinks | None = None

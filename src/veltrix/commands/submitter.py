@@ -108,8 +108,10 @@ class CommandSubmitter:
         key, is_generated = request.idempotency_key(), False
         if key is None:
             key, is_generated = generate_key(self.random_bytes.token), True
+        # `request.key` is the organizer's API key.
         if request.key is not None:
             return RequestIdentity(route, request.key.id, key, is_generated, Actor.ORGANIZER)
+        # Anybody who guesses an anonymous request's key could replay its response.
         if not is_generated and not is_strong_key(key):
             raise Problem("weak_key")
         return RequestIdentity(route, link or PUBLIC, key, is_generated, Actor.REGISTRANT)
@@ -244,7 +246,9 @@ class CommandSubmitter:
         headers = [REPLAYED] if decided_command.replayed else []
         status = STATUS[refusal]
         if refusal is Refusal.VERSION_CONFLICT and b"if-match" not in request.headers:
+            # 412 applies only if the client sent a precondition.
             status = 409
+        # This refusal's message states how many unpaid tickets one mailbox may have.
         params = {"most": allowance_in(decision.detail)} if refusal is Refusal.MAILBOX_UNPAID else None
         return Problem(refusal.value, params=params, status=status, headers=headers, members=members)
 

@@ -19,6 +19,7 @@ class SecretUrl(SecretText):
     def parse(self, value: Any, base: Path) -> Secret:
         text = super().parse(value, base).reveal().strip()
         try:
+            # Validate only the scheme, host and port, because `Url` rejects the other parts.
             Url().parse(re.sub(r"//(?:[^/?]*@)?([^/?]*).*", r"//\1", text), base)
         except InvalidSetting:  # the original message may quote the secret
             raise InvalidSetting(

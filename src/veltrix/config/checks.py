@@ -19,6 +19,7 @@ Check = Callable[[Values], Conflicts]
 
 
 def _bounds(values: Values) -> Conflicts:
+    # A held request waits for the result of its command, which is "undecided" until it is processed.
     if values["http.held_requests_max"] > values["log.undecided_max"]:
         yield (
             ("http.held_requests_max", "log.undecided_max"),

@@ -25,6 +25,7 @@ from veltrix.config.sources import (
 
 PASSWORD_FILE_MAX_BYTES: Final = 4_096
 WITH_PASSWORDS: Final = ("smtp", "kafka", "postgres", "etcd", "openid", "replica", "vault_replica")
+"""The sections that have the settings `password` and `password_file`."""
 
 
 @dataclass(frozen=True, slots=True)

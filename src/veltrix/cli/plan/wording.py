@@ -108,6 +108,7 @@ def print_as_text(result: PlanResult) -> None:
 def _format_durations(*times_s: float) -> list[str]:
     """Format durations with coarse rounding, all in the unit that suits the shortest."""
     least_s = min(times_s)
+    # Switch units at two minutes (after rounding) and at two hours. Values below 10 get one decimal.
     unit, unit_s = ("s", 1) if least_s < 119.5 else ("min", 60) if least_s < 7_200 else ("h", 3_600)
     return [f"{time_s / unit_s:,.{int(time_s / unit_s < 9.95)}f} {unit}" for time_s in times_s]
 
@@ -129,6 +130,7 @@ def _describe_verdict(result: PlanResult) -> str:
         if prediction.turned_away:
             wait = f"up to {prediction.turned_away:,} people get a page that retries, and {wait}"
         return f"It {'holds' if prediction.holds else 'is slow'}: {wait}."
+    # The range of people who can be served, rounded to two significant digits.
     room = " to ".join(
         f"{float(f'{people:.2g}'):,.0f}" for people in (trouble.people.low, trouble.people.high)
     )

@@ -54,6 +54,7 @@ def top(
     from veltrix.cli.top.view import View
 
     view = View(dict(names_by_url))
+    # Rates need two scrapes, so this first frame is only the baseline.
     view.frame(fetch_all(names_by_url), _clock())
     if once or as_json:
         time.sleep(min(interval, 1.0) if once and not as_json else interval)
@@ -134,7 +135,7 @@ def _print(frame: Frame, count: int, *, as_json: bool) -> None:
 
 
 def _live(view: View, urls: Collection[str], interval: float) -> None:
-    """Refresh until Ctrl-C."""
+    """Redraw the view every `interval` seconds until Ctrl-C."""
     from contextlib import suppress
 
     from rich.live import Live

@@ -16,8 +16,10 @@ from veltrix.observability.diagnosis import Diagnosis, diagnosed, partitions_of
 
 LATE_S: Final = 10.0
 _DAYS_LEFT: Final = 3
+"""A certificate is reported when it expires in fewer days than this."""
 _DAY_S: Final = 24 * 3600
 _BROKERS_NEEDED: Final = 2
+"""The number of Kafka brokers that must run for appends to succeed."""
 
 
 def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:

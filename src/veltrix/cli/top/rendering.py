@@ -18,8 +18,10 @@ if TYPE_CHECKING:
 
 _STATES: Final = {"ready": "green", "not ready": "yellow", "gone": "bold red"}
 LATE_S: Final = 1.0
+"""Waiting commands and due work are pointed out from this age on."""
 PARTITIONS_SHOWN: Final = 16
 REPORTERS_SHOWN: Final = 2
+"""If more processes report a problem, their number is shown instead of their names."""
 _WORDING: Final = {
     "^told$": "delivered",
     "^turned away$": "rejected",

@@ -20,6 +20,7 @@ from veltrix.observability.diagnosis import OPTIONAL
 
 INCIDENTS_KEPT: Final = 12
 FULL_SHARE: Final = 0.8
+"""The utilization at which a limited resource is highlighted as nearly full."""
 LATENCIES: Final = (
     ("log append", "veltrix_log_append_seconds"),
     ("decided", "veltrix_decision_seconds"),
@@ -85,7 +86,9 @@ class Frame:
     latencies: dict[str, dict[str, float | None]]
     partitions: list[dict[str, Any]]
     bounds: list[dict[str, Any]]
+    """The usage and the maximum of each limited resource that is in use."""
     hot_events: list[dict[str, Any]]
+    """The events with the most commands per second."""
     notices: dict[str, float]
     incidents: list[dict[str, Any]]
     problems: list[dict[str, Any]]
@@ -101,6 +104,7 @@ class View:
 
     names: dict[str, str] = field(default_factory=dict)
     before: dict[str, Page] = field(default_factory=dict)
+    """The previous scrape of each process, by URL."""
     incidents: deque[dict[str, Any]] = field(default_factory=lambda: deque(maxlen=INCIDENTS_KEPT))
 
     def frame(self, pages: Sequence[Page], clock: str) -> Frame:

@@ -64,6 +64,7 @@ class AccountPages:
         """End one or all of the member's other sessions."""
         if "session" not in fields:
             raise Problem("invalid_body")
+        # `visitor.visit` is the current session, which stays. An empty field selects all other sessions.
         await self.console.sign_ins.end_others(visitor.visit, fields["session"])
         return visitor.redirect("/console/account", "sessions_ended")
 

@@ -61,13 +61,14 @@ class Identities:
         key, now_ms = _account_key(identity), self._clock.now_ms()
         value = Linked(identity.issuer, identity.subject, identity.name)
         record_id = f"{key}.{member.id}"
+        # `about` is the secondary key by which `RecordStore.page` finds a record.
         await self._index.add(self._index.new(_NO_ORGANIZER, record_id, member.id, now_ms, about=key))
         await self._records.add(
             self._records.new(member.organizer, record_id, value, now_ms, about=member.id)
         )
 
     async def unlink(self, member: Member, name: str) -> None:
-        """Remove the link between a member and an account."""
+        """Remove the member's link whose record id is `name`."""
         if any(record.id == name for record in await self.for_member(member)):
             await self._records.remove(member.organizer, name)
             await self._index.remove(_NO_ORGANIZER, name)

@@ -49,5 +49,6 @@ class SeriesWarnings:
         mail = LowBookingsMail(language, title.best(language), days, url)
         deduplication_key = f"few {series} {' '.join(view.event.id for view in dates)}"
         for member in await self._sign_ins.members.members(organizer):
+            # An empty `member.events` means access to all events and series.
             if member.role in (Role.OWNER, Role.MANAGER) and (not member.events or series in member.events):
                 await self._mails.send(member, mail, deduplication_key)

@@ -33,6 +33,10 @@ _Ids = Annotated[
 ]
 EventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX)]
 KeptEventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX * limits.SERIES_DATES_MAX)]
+"""Event ids in an update.
+
+The limit is higher, because dissolving a series replaces its id with those of its events.
+"""
 
 
 class MemberIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -139,6 +143,7 @@ class MemberHandlers:
             raise invalid_body(*faults)
         await self._check_events(organizer, body.events)
         profile = Profile(body.name, body.email)
+        # The id is derived from the request, so that a retry does not create a second member.
         invitee = self._sign_ins.new_member(organizer, body.role, profile, request.derive("member", 16))
         team = [
             member for member in await self._sign_ins.members.members(organizer) if member.id != invitee.id
@@ -149,6 +154,7 @@ class MemberHandlers:
             raise Problem("already_member")
         invitee = replace(invitee, events=tuple(dict.fromkeys(body.events)))
         await self._sign_ins.members.save(invitee)
+        # If this request's link exists already, this is a retry and the mail has been sent.
         if body.email and await self._sign_ins.find_valid_link(_link_token(request)) is None:
             await self._mails.invite(invitee, request.language)
         return created_response(await self._link(request, invitee), f"/v1/members/{invitee.id}")
@@ -218,6 +224,7 @@ class MemberHandlers:
         await self._require_other_owner(member)
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
+        # Delete the records about the member, such as passkeys.
         await self._documents.forget(member.organizer, member.id)
 
     @Operation(
@@ -237,6 +244,7 @@ class MemberHandlers:
         return await self._link(request, await self._member(request))
 
     async def _link(self, request: HttpRequest, member: Member) -> SignInLink:
+        """Create the member's sign-in link unless it exists, and save the member id for `_replay_link`."""
         request.result, token = member.id, _link_token(request)
         if await self._sign_ins.find_valid_link(token) is None:
             await self._sign_ins.create_delegated_link(request.organizer_key.id, member, token)
@@ -245,7 +253,7 @@ class MemberHandlers:
     async def _replay_link(self, request: HttpRequest) -> SignInLink:
         """Rebuild the response for a retried request.
 
-        `request.result` is the member id that `_link` saved.
+        `request.result` is the member id that `_create_link` saved.
         """
         request.params = {"member": request.result}
         return await self._link_out(await self._member(request), _link_token(request))

@@ -27,6 +27,7 @@ class Subscribers:
         for member in await self.sign_ins.members.members(organizer):
             preferences = self.sign_ins.notifications(member)
             if member.address and member.role is not Role.DOOR and (preferences.tasks or preferences.summary):
+                # The member's permissions as an API key, including the occurrences of their series.
                 key = key_of(await self.sign_ins.with_dates(member))
                 subscribers.append(
                     Subscriber(member, key, preferences.language, preferences.tasks, preferences.summary)

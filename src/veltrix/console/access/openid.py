@@ -47,6 +47,7 @@ class Attempt(msgspec.Struct):
     state: str
     nonce: str
     verifier: str
+    """The PKCE code verifier."""
     until_ms: int
     member: str = ""
     """The id of the signed-in member who is linking a provider account, if any."""
@@ -112,13 +113,15 @@ class OpenIdPages:
         state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
         until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         attempt = Attempt(state, nonce, verifier, until_ms, member, link)
-        address = await self.provider.address(self._request(attempt))
+        authorization_url = await self.provider.address(self._request(attempt))
         encrypted = encrypt_secret(
             msgspec.json.encode(attempt), self._key, self._random_bytes.token(NONCE_BYTES), "", _COOKIE
         )
-        response = self.console.render(request, "leave.html", address=address, name=self.provider.name)
+        response = self.console.render(
+            request, "leave.html", address=authorization_url, name=self.provider.name
+        )
         cookie = self.console.cookie(_COOKIE, encrypted.hex(), limits.SIGN_IN_LINK_S)
-        response.headers += [cookie, (b"refresh", f"0; url={address}".encode("ascii", "ignore"))]
+        response.headers += [cookie, (b"refresh", f"0; url={authorization_url}".encode("ascii", "ignore"))]
         return response
 
     async def _complete_attempt(

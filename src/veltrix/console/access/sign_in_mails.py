@@ -84,11 +84,12 @@ class SignInMails:
 
         Raises `Problem` if the address or the network asked too often, whether or not there is a member.
         """
+        # The access code limiter is used only to determine the client's IP address.
         network = client_network(self._code_guesses.address(request.scope, request.headers))
-        address = self._sign_ins.address(email)
+        email_hash = self._sign_ins.address(email)
         wait_s = await self._attempts.take(
             (f"network {network}", limits.SIGN_INS_PER_NETWORK),
-            (f"address {address}", limits.SIGN_INS_PER_ADDRESS),
+            (f"address {email_hash}", limits.SIGN_INS_PER_ADDRESS),
         )
         if wait_s or len(self._tasks) >= _MAILS_AT_ONCE:
             raise Problem("too_many_requests").retry_after(wait_s or 1)

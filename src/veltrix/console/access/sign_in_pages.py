@@ -39,6 +39,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 
 _ORGANIZER: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
+"""The values of `Sec-Fetch-Site` for requests that no other site has triggered."""
 
 
 class SignInPages:

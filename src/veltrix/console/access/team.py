@@ -92,6 +92,8 @@ class TeamPages:
         except Problem as problem:
             if problem.code in ("forbidden", "unknown_member"):
                 raise
+            # The link and remove buttons do not edit the member, so show the stored values after their
+            # errors.
             typed = _fields_of(member) if action else fields
             return await _access_form(visitor, "member.html", typed, problem, shown=member)
         return visitor.redirect("/console/team", "saved")

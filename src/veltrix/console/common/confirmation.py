@@ -81,6 +81,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     if fields.get("notify") == "no" and name == "later_dates":
         mail_notice = words["mails_zero"]
     elif people or custom_notice:
+        # `promise` replaces the text with a warning if mail delivery is not working.
         mail_notice = visitor.promise(f"{mail_notice} {words[name].get('mail_content', '')}".strip())
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     return visitor.page(
@@ -118,6 +119,7 @@ async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
     if event.status != "open":
         return 0
     invited = (await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=1)).counts
+    # `none` counts invitees without a reply, including those whose invitation is still unsent.
     return invited.none - invited.unsent
 
 
@@ -147,11 +149,13 @@ async def settings_question(
         "close_event": closes and event.status == "open",
     }
     answered = sure.split()
+    # `join_url` is the link to an online event. Its change concerns only confirmed attendees.
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
     if has_new_link and not changes_time_or_place and "new_join_url" not in answered:
         holders = await count_recipients(visitor, event, ["confirmed"])
         if holders:
             return "new_join_url", holders
+    # A new closing time of the draw (ticket lottery) concerns only the people who have entered it.
     before, after = current.get("draw"), changes.get("draw")
     if before and after and before["closes_at"] != after["closes_at"] and "move_draw" not in answered:
         entrants = await count_recipients(visitor, event, ["entered"])

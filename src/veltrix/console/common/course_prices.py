@@ -26,6 +26,7 @@ async def course_prices(visitor: Visitor, event: EventOut) -> list[str]:
     if not (await visitor.api.read(SeriesOut, f"/v1/series/{series}")).only_together:
         return []
     events = await events_of_course(visitor, series)
+    # Put this event first, because `prices_for` takes the ticket types from the first occurrence.
     dates = sorted(events.values(), key=lambda occurrence: occurrence.id != event.id)
     return prices_for(visitor, dates) if dates else []
 

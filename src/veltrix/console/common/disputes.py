@@ -16,9 +16,9 @@ def describe_dispute(visitor: Visitor, zone: str, payment: PaymentShown) -> str:
         sentences.append(
             words["respond_by"].format(time=visitor.fmt.when(payment.respond_by, zone, short=True))
         )
-    sent_minor = sum(refund.amount_minor for refund in payment.refunds if refund.state in ACCEPTED)
-    if sent_minor and payment.is_contested:
+    refunded_minor = sum(refund.amount_minor for refund in payment.refunds if refund.state in ACCEPTED)
+    if refunded_minor and payment.is_contested:
         sentences.append(
-            words["already_refunded"].format(amount=visitor.fmt.money(sent_minor, payment.currency))
+            words["already_refunded"].format(amount=visitor.fmt.money(refunded_minor, payment.currency))
         )
     return " ".join(sentences)

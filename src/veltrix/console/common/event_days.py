@@ -37,12 +37,15 @@ def split_into_days(starts_at: str, ends_at: str) -> list[dict[str, str]]:
     start, end = parse_local_time(starts_at), parse_local_time(ends_at)
     if start is None or end is None or end <= start or is_overnight(start, end):
         return []
+    # Subtract a minute, so that an end at midnight does not add a day.
     count = ((end - _MINUTE).date() - start.date()).days + 1
     if not 1 < count <= limits.EVENT_DAYS_MAX:
         return []
     opens, closes = (start.time(), end.time()) if start.time() < end.time() else (_USUAL_START, _USUAL_END)
     dates = [start.date() + timedelta(days=number) for number in range(count)]
     days = [(datetime.combine(day, opens), datetime.combine(day, closes)) for day in dates]
+    # Keep the event's own start and end. If that would leave the first or last day empty, extend it to
+    # midnight.
     days[0] = start, days[0][1] if start < days[0][1] else datetime.combine(dates[1], time())
     days[-1] = days[-1][0] if days[-1][0] < end else datetime.combine(dates[-1], time()), end
     return [day_entry(*day) for day in days]

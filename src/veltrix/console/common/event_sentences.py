@@ -89,6 +89,10 @@ class EventSentences:
         return self.say("waitlist", count=waitlist.size) if waitlist else self.say("no_waitlist")
 
     def allocation(self) -> str:
+        """Describe how seats are allocated: in order of arrival, or by a lottery (draw).
+
+        A draw may take its random number from a public randomness beacon.
+        """
         draw = self._event.draw
         if draw is None:
             return self.say("by_arrival")
@@ -114,17 +118,24 @@ class EventSentences:
         return _sentence(filter(None, methods))
 
     def refunds(self) -> str:
+        """Describe the cancellation terms.
+
+        `returning` is whether buyers may cancel, and `returning_until` is the deadline in hours before the
+        start.
+        """
         event = self._event
         if not event.returning:
             return self.say("no_cancelling")
         if not (self.is_paid and event.refund_steps):
             name = "cancelling_undecided" if self.is_paid else "cancelling"
             return self.say(name, until=self.until(event.returning_until))
-        last_hours, steps = event.returning_until or 0, []
+        deadline_hours, steps = event.returning_until or 0, []
         for step in event.refund_steps:
             name = "full_refund" if step.percent == _FULL_PERCENT else "partial_refund"
-            steps.append(self.say(name, percent=step.percent, until=self.until(max(step.hours, last_hours))))
-            if step.hours <= last_hours:
+            steps.append(
+                self.say(name, percent=step.percent, until=self.until(max(step.hours, deadline_hours)))
+            )
+            if step.hours <= deadline_hours:
                 break
         return _sentence(steps)
 

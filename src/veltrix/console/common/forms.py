@@ -55,6 +55,7 @@ def unique_key(key: str, taken: set[str]) -> str:
     """Return `key`, with a numeric suffix if it is already taken."""
     candidate, number = key, 2
     while candidate in taken:
+        # Truncate the key to leave room for the suffix within 64 characters.
         candidate, number = f"{key[:60]}-{number}", number + 1
     return candidate
 

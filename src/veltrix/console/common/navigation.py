@@ -162,6 +162,7 @@ class Navigation:
         return Header(self._text["nav"]["organizer"], tabs) if any(tab.current for tab in tabs) else None
 
     def series_header(self, whole: WholeSeries) -> Header:
+        # `model` is the occurrence whose settings represent the whole series.
         series, words, model = whole.series, self._text["series"], whole.model
         statuses = {date.status for date in whole.upcoming}
         state = next((name for name in ("open", "closed", "draft") if name in statuses), "ended")
@@ -172,6 +173,7 @@ class Navigation:
         drafts = [date for date in whole.upcoming if date.status == "draft" and date.starts_at >= whole.now]
         main_action = None
         if drafts and self._may_write:
+            # Prefer the first draft that was not edited individually (`by_hand`).
             first = min(drafts, key=lambda date: date.by_hand).event
             opening = f"{whole.path}/later?what=open&event={first}"
             main_action = Link(self._text["later"]["button_open"], opening, "check", dialog=True)
@@ -267,6 +269,7 @@ class Navigation:
         current = _TAB_OF_PAGE.get(self._page, self._page)
         hidden = _unused_tabs(event) - {current}
         for tab in ("", *_TABS):
+            # Without write access, door staff see only the check-in tab, and viewers see all other tabs.
             if tab not in hidden and (self._may_write or (self._member.role is Role.DOOR) == (tab == "door")):
                 label = self._text["tabs"][tab or "overview"]
                 yield Link(label, f"{base}/{tab}".rstrip("/"), current=tab == current)
@@ -320,6 +323,7 @@ class Navigation:
         if status in _FINISHED:
             action = "restore" if event.archived else "archive"
             yield Link(words[action], base, "document", action=action)
+            # An event that has ended can still be rescheduled or cancelled until this time.
             last_ms = (parse_instant(event.end_time) or 0) + limits.RESCHEDULE_AFTER_END_MS
             if status == "cancelled" or last_ms <= self._fmt.now_ms:
                 return

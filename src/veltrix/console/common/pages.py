@@ -182,6 +182,7 @@ class Visitor:
 
         `max_bytes` raises the default size limit. Raises `Problem` form_expired if the CSRF check fails.
         """
+        # Percent-encoding can triple the size of the body.
         encoded_max_bytes = len("%C3") * self.console.settings.current.body_max_bytes
         fields = await form_of(self.call, max(max_bytes, encoded_max_bytes))
         is_same_origin = (
@@ -255,6 +256,7 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
         visitor = Visitor(console, request, visit, console.router)
         visitor.check()
         request.mail_state = await console.mail_states.of(visit.member.organizer)
+        # Long-running responses call `still` to check that the member has not lost access.
         request.still = partial(_recheck_access, console, request)
         if request.params.get("event", "").startswith(SERIES) and not await _act_on_series(visitor):
             return visitor.redirect(f"/console/series/{quote(request.params['event'])}")
@@ -274,6 +276,7 @@ async def _act_on_series(visitor: Visitor) -> bool:
 
     Return False if the page does not support this, or if the series has no editable occurrence.
     """
+    # The path is /console/events/{id}/{page}.
     console, page = visitor.console, [*str(visitor.call.scope["path"]).split("/"), ""][4]
     if page not in SERIES_WIDE_PAGES:
         return page == "cover"  # it needs only the id
@@ -342,6 +345,7 @@ class ConsolePages:
         self.jobs = jobs
         self.sign_ins = sign_ins
         self.router = router
+        # Every class with page handlers exposes the renderer as `console`, including this one.
         self.console = self
         self._files = PageFiles("veltrix.console", "/console/assets")
 

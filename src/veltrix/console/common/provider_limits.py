@@ -28,4 +28,5 @@ def _prices(event: EventOut) -> Iterator[tuple[int, str]]:
     has_free_ticket = any(not ticket.price.amount_minor for ticket in tickets)
     for ticket_type in event.categories if has_free_ticket else tickets:
         if ticket_type.price.amount_minor:
+            # `minimum_minor` is the lowest amount if buyers choose the price themselves.
             yield ticket_type.minimum_minor or ticket_type.price.amount_minor, ticket_type.price.currency

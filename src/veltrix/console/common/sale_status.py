@@ -33,6 +33,7 @@ def sale_of(event: EventOut, now_ms: int) -> Sale:
     """Return the state of the event's sale at `now_ms`."""
     if event.status != "open":
         return Sale(event.status)
+    # The sale is open when both a sale window of the event and the sale period of a ticket type are open.
     windows, tickets = _periods(event.windows), _periods(_tickets(event))
     times = {now_ms, *(opens for opens, _ in (*windows, *tickets) if opens > now_ms)}
     for time in sorted(times):
@@ -49,6 +50,7 @@ def occupancy_of(event: EventOut, seats: Seats) -> Occupancy:
 
 
 def _tickets(event: EventOut) -> list[CategoryOut]:
+    """Return the ticket types that admit people."""
     return [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
 
 

@@ -34,6 +34,7 @@ async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
     if not event.hall or event.id.startswith(SERIES):
         return set()
     plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
+    # `plan.taken` is a bitmap with one bit per seat in plan order, the most significant bit first.
     bits, hall = b64decode(plan.taken), parse_hall(plan.hall) if plan.hall else Hall(())
     taken = [seat for index, seat in enumerate(hall.spots.values()) if bits[index // 8] & 0x80 >> index % 8]
     return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}

@@ -39,6 +39,7 @@ COOKIE: Final = "veltrix_console"
 SESSION_S: Final = 14 * 24 * 3600
 _SESSION_MS: Final = SESSION_S * 1000
 _SEEN_EVERY_MS: Final = 5 * 60 * 1000
+"""A session's time of last use is written at most this often."""
 _TOKEN_BYTES: Final = 32
 _AGENT_CHARS: Final = 200
 _TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
@@ -202,6 +203,8 @@ class SignIns:
         link = await self.members.sign_in(_hash(token)) if _TOKEN.fullmatch(token) else None
         if link is None or link.expires_ms <= self._clock.now_ms():
             return None
+        # A member's link needs somebody to sign in. A link for the first owner works only while no member
+        # exists.
         is_obsolete = not await self.of_link(link) if link.member else await self.members.has_any()
         return None if is_obsolete else link
 

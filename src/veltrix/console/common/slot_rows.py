@@ -19,6 +19,7 @@ class SlotRowView(NamedTuple):
 
 
 async def read_slot_rows(visitor: Visitor, event: EventOut) -> dict[str, SlotRowView]:
+    """Return the event's non-empty slot rows, by key."""
     rows = {item.slots.key: SlotRowView(item, item.slots, []) for item in event.programme if item.slots}
     for slot in (await visitor.api.read(SlotList, f"/v1/events/{event.id}/slots")).items if rows else ():
         if slot.item in rows:
@@ -27,6 +28,7 @@ async def read_slot_rows(visitor: Visitor, event: EventOut) -> dict[str, SlotRow
 
 
 def slot_names(visitor: Visitor, event: EventOut, rows: Mapping[str, SlotRowView]) -> dict[str, str]:
+    """Return a label with the title and start time of each slot, by slot key."""
     when = cache(lambda start: visitor.fmt.when(start, event.time_zone, short=True))
     return {
         slot.key: f"{text_of(row.item.title, visitor)}, {when(slot.start_time)}"

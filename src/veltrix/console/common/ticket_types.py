@@ -20,6 +20,7 @@ from veltrix.schemas.events import CategoryOut, EventOut
 _shared_by_steps: Final = attrgetter(
     "hidden", "needs_code", "needs_approval", "tax_percent", "summary", "opens_at", "price.currency", "days"
 )
+"""Gets the attributes that must be equal in all price steps of one ticket type."""
 Code = AccessCodeOut | CodeBatchOut
 
 
@@ -67,27 +68,30 @@ def ticket_types(event: EventOut) -> list[SteppedTicketType]:
 
 
 def _types(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
+    """Group the event's admission categories, or its extras, into ticket types with price steps."""
     by_key = {
         ticket_type.key: ticket_type
         for ticket_type in event.categories
         if (ticket_type.addon_to is not None) == extras
     }
-    followers = Counter(ticket_type.after for ticket_type in by_key.values())
-    uses = Counter(pool for ticket_type in event.categories for pool in ticket_type.pools)
-    previous = {
+    successor_counts = Counter(ticket_type.after for ticket_type in by_key.values())
+    pool_use_counts = Counter(pool for ticket_type in event.categories for pool in ticket_type.pools)
+    previous_steps = {
         key: step
         for key, ticket_type in by_key.items()
-        if followers[ticket_type.after] == 1
+        if successor_counts[ticket_type.after] == 1
         and (step := by_key.get(ticket_type.after or ""))
-        and _is_step_of(step, ticket_type, uses)
+        and _is_step_of(step, ticket_type, pool_use_counts)
     }
-    step_keys, types = {step.key for step in previous.values()}, []
-    shared = {house_pool(event), *price_areas(event), *(day.key for day in event.days)}
+    step_keys, types = {step.key for step in previous_steps.values()}, []
+    shared_pools = {house_pool(event), *price_areas(event), *(day.key for day in event.days)}
     for key, last in by_key.items():
         if key not in step_keys:
-            steps = _steps(last, previous)
+            steps = _steps(last, previous_steps)
             exclusive_pools = (
-                pool for pool in last.pools if uses[pool] == len(steps) + 1 and pool not in shared
+                pool
+                for pool in last.pools
+                if pool_use_counts[pool] == len(steps) + 1 and pool not in shared_pools
             )
             types.append(SteppedTicketType(steps, last, next(exclusive_pools, "")))
     return types
@@ -192,6 +196,7 @@ def is_over(closes_at: object, now_ms: int) -> bool:
 
 
 def _steps(last: CategoryOut, previous: Mapping[str, CategoryOut]) -> tuple[CategoryOut, ...]:
+    """Return the price steps before `last`, earliest first. `previous` maps a key to the preceding step."""
     steps: list[CategoryOut] = []
     key = last.key
     while key in previous and len(steps) < len(previous):

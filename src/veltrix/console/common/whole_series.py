@@ -84,6 +84,7 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
     upcoming = (await api.read(SeriesDatePage, f"/v1/series/{series_id}/dates", **query)).items
     editable = [date for date in upcoming if date.status in _EDITABLE and not date.extra]
+    # Prefer an occurrence that has not started, and then one that was not edited individually.
     first = min(
         editable, key=lambda date: (date.starts_at < now, date.by_hand and date.event != source), default=None
     )

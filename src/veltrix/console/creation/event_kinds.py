@@ -113,6 +113,7 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
     event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
     event["pools"][0]["capacity"] = total
     if hosts:
+        # The ticket admits to nothing by itself. Each appointment with a host is an add-on to it.
         ticket["days"] = []
         title = standard_text(event["languages"], "event_tickets", "appointment")
         event["pools"].append({"key": "slots", "capacity": total})
@@ -141,8 +142,9 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
 
 
 def _performances(form: KindForm, event: _Body) -> Blueprint:
-    further = filter(form.text, date_fields(form.fields))
-    first, *later = sorted(set(map(form.local_time, ("begins", *further))))
+    """Set up performances with an optional reduced price and seating plan. Several dates make a series."""
+    filled_date_fields = filter(form.text, date_fields(form.fields))
+    first, *later = sorted(set(map(form.local_time, ("begins", *filled_date_fields))))
     event |= form.period(first, first + form.length)
     if form.text("reduced"):
         regular = event["categories"][0]
@@ -212,6 +214,7 @@ def _course(form: KindForm, event: _Body) -> Blueprint:
     """Set up a course, using the start and end times as the hours of each day."""
     if form.text("children"):
         event |= _for_children(form, event["languages"])
+    # `meets` is how often the course takes place, such as daily or weekly.
     start, rule = form.local_time("begins"), _COURSE_RULES.get(form.text("meets"))
     end = form.local_time("ends") if form.text("ends") else start
     if rule is None or end.date() <= start.date():

@@ -53,6 +53,7 @@ _NEWEST_DEFAULTS: Final = {
 _DRAFT_ID_PATTERN: Final = r"[0-9a-f]{16,64}"
 _UNSAVED_FIELDS: Final = frozenset({"csrf", "key", "later", "lang"})
 _SOON: Final = timedelta(days=30)
+"""How far in the future the preview's example date lies."""
 _FIELD_OF: Final = {
     "title": "title",
     "slug": "title",
@@ -123,6 +124,7 @@ class NewEventPages:
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
             return await self._form(visitor, fields, problem, by_field(visitor.faults(problem), fields))
+        # Discard the autosaved form. `member.events` is set for members who are restricted to certain events.
         if re.fullmatch(_DRAFT_ID_PATTERN, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.delete(f"/v1/drafts/{fields['draft']}")
         return response

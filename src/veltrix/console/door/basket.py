@@ -102,6 +102,7 @@ class Basket:
     def suggest_seats(self, occupancy: Occupancy) -> None:
         """Fill in the seats that automatic seat assignment would give the tickets now."""
         hall = occupancy.hall
+        # The (ticket index, price area) of each ticket that needs a reserved seat.
         numbered = [(line.ticket, pool) for line in self.quote.lines if (pool := hall.pool_of(line.category))]
         pools = [pool for _, pool in numbered]
         if not pools or any(occupancy.free_in(pool) < count for pool, count in Counter(pools).items()):
@@ -132,6 +133,7 @@ class Basket:
 
     def _count(self, ticket_type: TicketType) -> int:
         count = whole_number(self._fields.get(f"n.{ticket_type.key}", ""))
+        # Cap the quantity just above the limit, so that an excessive order is refused instead of reduced.
         return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
     def _selected_tickets(self) -> list[DoorSeatIn]:

@@ -203,6 +203,7 @@ class BoxOfficePages:
     async def _date_tabs(self, helper: Helper) -> list[Occurrence]:
         """Return the occurrences to offer as tabs: those not yet over, then cancelled ones, for refunds."""
         spec, dates = helper.cached_event.event.spec, await self._devices.dates(helper)
+        # An occurrence is over if it started more than the event's duration ago.
         since_ms = self.console.clock.now_ms() - (spec.ends_ms() - spec.starts_ms())
         shown = (
             date for date in dates if date.cancelled or instant_ms(date.starts, spec.time_zone) > since_ms
@@ -266,6 +267,7 @@ class BoxOfficePages:
     ) -> HttpResponse:
         """Render a box office page. The form keeps its idempotency key unless the request was refused."""
         spec = helper.cached_event.event.spec
+        # After 429 or a server error, the request may be retried, and must then use the same key.
         is_refused = problem is not None and problem.status < _TOO_MANY_REQUESTS
         faults = faults_of(problem, helper.language) if problem else {}
         values.setdefault(
@@ -307,6 +309,7 @@ async def _check_in(helper: Helper, sale: str, scan_id: str, list_key: str | Non
 def _likely_tendered(total_minor: int, currency: str) -> list[int]:
     """Up to three round amounts that a buyer may hand over."""
     notes = (note * 10 ** MINOR_DIGITS.get(currency, 2) for note in _BANKNOTES)
+    # Round the total up to a multiple of each banknote that is at most ten times the total.
     amounts = {total_minor + -total_minor % note for note in notes if note <= 10 * total_minor}
     return sorted(amounts - {total_minor})[:3]
 

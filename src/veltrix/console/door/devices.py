@@ -69,6 +69,7 @@ class Devices:
         if device is None:
             return None
         organizer, created_ms = cached_event.event.organizer, device.document.created_ms
+        # The device calls the API as an unstored team member who may only work this event's door.
         member = Member(device.id, organizer, Role.DOOR, created_ms, events=(event,))
         api = MemberApi(self._console.router, member, request)
         return Helper(cached_event, device, secret, api, self._console.language(request))
@@ -123,6 +124,7 @@ class Devices:
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
         """Return the Set-Cookie header that stores a device's secret for an event."""
+        # The cookie outlives the device's access, because rescheduling the event can extend that access.
         seconds = max(0, until_ms + limits.RESCHEDULE_AFTER_END_MS - self._console.clock.now_ms()) // 1000
         secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
         text = f"{_cookie_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"

@@ -53,6 +53,7 @@ from veltrix.web.url_repair import lenient_query
 _FIELDS_MAX: Final = 10
 _RESULTS_MAX: Final = 50
 _SHOWN_CHARS: Final = 3
+"""How many leading characters of a masked e-mail address stay visible."""
 _SVG: Final = b"image/svg+xml"
 
 

@@ -48,6 +48,7 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
 def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
     """Describe a ticket type on sale. `seats` lists each ticket's price for the largest possible order."""
     requested_keys = [ticket_type.key] * spec.seats_per_registration
+    # A large order may exhaust one price step, such as early bird, and continue at the next.
     steps = ticket_types_across_steps(spec, requested_keys, now_ms, free)
     remaining, tickets = Counter(free), []
     keys = steps if steps[0] == requested_keys[0] else requested_keys

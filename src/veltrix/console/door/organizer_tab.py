@@ -38,7 +38,9 @@ from veltrix.web.requests import HttpResponse
 
 _MEMBER_DEVICE_LIFETIME_MS: Final = 18 * 3_600_000
 _FORMS: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
+"""The template of each dialog, by the value of `show` or `action`."""
 _LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "times"}
+"""The form field that shows the errors of each API field of a check-in list."""
 
 
 class DoorPages:
@@ -104,6 +106,7 @@ class DoorPages:
         except Problem as problem:
             reason = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
             faults = {"ticket": " ".join(visitor.faults(reason).values())}
+            # `members` holds the additional JSON fields of the error response.
             if earlier := problem.members.get("checked_in"):
                 when = visitor.fmt.ago(earlier.time, event.time_zone, with_time=True)
                 faults["ticket"] = visitor.text["door"]["used"].format(time=when)

@@ -44,6 +44,7 @@ _NOT_CONFIRMED: Final = {
     "applied": "waiting",
     "entered": "waiting",
 }
+"""The scan result for an unconfirmed registration, by its status."""
 _TOO_MANY_REQUESTS: Final = 429
 
 
@@ -211,6 +212,7 @@ def ticket_of(checked_in: CheckedIn) -> dict[str, Any]:
 def scan_result(problem: Problem) -> str:
     """The name of the reason for which a ticket was refused."""
     if problem.code == Refusal.NOT_CONFIRMED:
+        # The last word of the explanation is the registration's status.
         status = str(problem.members.get("explanation", "")).rpartition(" ")[2]
         return _NOT_CONFIRMED.get(status, "cancelled")
     return RESULTS.get(problem.code, "unknown")
