@@ -61,7 +61,6 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     colours = not console(stderr=True).no_color and sys.stderr.isatty()
     configure(logging.level, logging.format, sys.stderr, colours=colours)
     logs_json = wants_json(logging.format, sys.stderr)
-    # Remarks are warnings about the configuration that do not prevent the start.
     remarks = [*loaded.remarks, *_file_limit_remark(loaded, raise_file_limit())]
 
     def ready(started: Started) -> None:
@@ -94,8 +93,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
 
     try:
         run_until_signal(run(loaded.config, ready=ready), stopping)
-    # Another server has superseded this one. The message has the form "problem; remedy".
-    except Retired as error:
+    except Retired as error:  # another server has superseded this one
         problem, _, remedy = str(error).partition("; ")
         raise Failure(problem, remedy, ExitCode.USAGE) from None  # systemd does not restart after this code
     if not logs_json:

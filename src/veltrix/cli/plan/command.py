@@ -182,7 +182,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
         "memory_bytes": memory and memory * 2**30,
         "connections": open_files and max_connections(open_files),
     }
-    plan_options = answer.PlanOptions(
+    question = answer.PlanOptions(
         people,
         events,
         event,
@@ -191,9 +191,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
         _without_none(**sale, payment=payment),
         _without_none(**setup, tls=tls, has_cache=cache, database_cores=database_cores),
     )
-    result = answer.forecast(
-        platform_config(file, data), plan_options, rehearsed, calibrate=calibrate, keep=keep
-    )
+    result = answer.forecast(platform_config(file, data), question, rehearsed, calibrate=calibrate, keep=keep)
     (wording.print_as_json if as_json else wording.print_as_text)(result)
     raise typer.Exit(ExitCode.OK if result.prediction.holds else ExitCode.NEGATIVE)
 

@@ -81,7 +81,6 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     if fields.get("notify") == "no" and name == "later_dates":
         mail_notice = words["mails_zero"]
     elif people or custom_notice:
-        # `promise` replaces the text with a warning if mail delivery is not working.
         mail_notice = visitor.promise(f"{mail_notice} {words[name].get('mail_content', '')}".strip())
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     return visitor.page(

@@ -68,6 +68,7 @@ class Checklist:
 
 
 async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
+    # Find out when the sale would start if the draft were opened now.
     sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
     steps = _Steps(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
@@ -130,6 +131,7 @@ class _Steps:
         *,
         dialog: bool = True,
     ) -> Step:
+        """Build a step. `name` and `action` are the text keys of its title and its link."""
         may_follow = href and self._visitor.api.may(Scope.WRITE)
         link = Link(self._words["actions"][action], href, dialog=dialog) if may_follow else None
         return Step(self._words["steps"][name], detail, state, link)
@@ -167,6 +169,7 @@ class _Steps:
         if account is None:
             return self._step("account", words["no_account"], href, "to_do", "connect")
         is_test_mode = account.provider == "practice"
+        # Unlike test mode, a real provider's test key issues valid tickets without real payment.
         self.is_test = account.test and not is_test_mode
         if refused := refused_price_text(visitor, self._event, account.provider):
             return self._step("account", refused, f"{self._base}/tickets", "warning", dialog=False)

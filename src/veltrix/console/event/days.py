@@ -192,10 +192,12 @@ async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any
 
 
 def _mail_sentence(visitor: Visitor, people: int) -> str:
+    """Return the sentence that says how many people get a mail, or a warning if mail is not working."""
     return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
 
 
 async def _impact(visitor: Visitor, event: EventOut, day: DayOut) -> DayImpact | None:
+    """Return who is affected if the day is moved or cancelled, or None for a draft."""
     if event.status == "draft":
         return None
     return await visitor.api.read(DayImpact, f"{_api_path(event, day)}/impact")

@@ -71,6 +71,7 @@ def _sentences(visitor: Visitor, event: Event) -> list[str]:
     assert terms is not None, "the event has a draw"
     zone, has_beacon = event.spec.time_zone, terms.beacon and not (progress and progress.given_up_ms)
     if progress and progress.finished_ms:
+        # `place` is the last position in the drawn order that still got seats.
         time, place = fmt.when(progress.finished_ms, zone, short=True), progress.last_seated_place
         sentences = [
             words["done" if progress.entries else "done_zero"].format(count=progress.entries, time=time)
@@ -104,9 +105,11 @@ class DrawPages:
 
 
 async def _awaits_beacon(visitor: Visitor, event: EventOut) -> bool:
+    """Return whether the draw has closed and still waits for the beacon's random number."""
     if event.draw is None or event.status == "draft":
         return False
     proof = await visitor.api.read(DrawProof, f"/v1/events/{event.id}/draw")
+    # `chain_hash` identifies the beacon, and the secret is revealed only when the draw runs.
     return bool(proof.chain_hash and proof.closed_at) and proof.secret is None and proof.given_up_at is None
 
 

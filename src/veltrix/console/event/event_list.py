@@ -35,7 +35,9 @@ _FILTERS: Final = ("coming", "drafts", "past", "archived")
 _IN_STANDING_NOTICE: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 """The tasks that the list omits, because every page already shows a warning about them."""
 _EARLIER_DAYS: Final = 100
+"""How many days `earlier_dates` looks back."""
 _NEXT_DATES: Final = 5
+"""How many upcoming occurrences are read to describe a series."""
 _COUNTING_S: Final = 0.5
 """Time budget for computing revenue; after it, the page is shown with incomplete figures."""
 
@@ -77,21 +79,21 @@ class EventListPages:
         """List one page of the events under a filter. A search ignores the filter."""
         query, groups = visitor.query, await _by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
-        words, active_filter = fold_name(search).split(), query.get("show", "")
+        search_words, active_filter = fold_name(search).split(), query.get("show", "")
         if active_filter not in _FILTERS:
             active_filter = next((name for name in _FILTERS if groups[name]), "coming")
         events = groups[active_filter]
-        if words:
-            events = [event for name in _FILTERS for event in groups[name] if _matches(event, words)]
-        number = whole_number(query.get("page", "")) or 1
-        end = number * limits.EVENTS_SHOWN
+        if search_words:
+            events = [event for name in _FILTERS for event in groups[name] if _matches(event, search_words)]
+        page_number = whole_number(query.get("page", "")) or 1
+        end = page_number * limits.EVENTS_SHOWN
         cards, is_complete = await self._cards(visitor, events[end - limits.EVENTS_SHOWN : end])
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
-        is_start = may_create and not words and number == 1
-        page = f"/console?{urlencode({'show': active_filter, 'q': search})}&page="
+        shows_saved_forms = may_create and not search_words and page_number == 1
+        page_url_prefix = f"/console?{urlencode({'show': active_filter, 'q': search})}&page="
         tasks, search_result = OpenTasks([], complete=True), SearchResult([])
-        if visitor.api.may(Scope.READ) and number == 1:
-            if words:
+        if visitor.api.may(Scope.READ) and page_number == 1:
+            if search_words:
                 search_result = await visitor.api.read(
                     SearchResult, "/v1/search", q=search, cursor=query.get("cursor")
                 )
@@ -105,7 +107,7 @@ class EventListPages:
                 Link(
                     f"{visitor.text['events'][name]} {len(group)}",
                     f"/console?show={name}",
-                    current=name == active_filter and not words,
+                    current=name == active_filter and not search_words,
                 )
                 for name, group in groups.items()
                 if group or name == "coming"
@@ -115,9 +117,9 @@ class EventListPages:
             cards=cards,
             counted=is_complete and tasks.complete,
             search=search,
-            next_page=f"{page}{number + 1}" if len(events) > end else "",
-            previous_page=f"{page}{number - 1}" if number > 1 else "",
-            unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if is_start else [],
+            next_page=f"{page_url_prefix}{page_number + 1}" if len(events) > end else "",
+            previous_page=f"{page_url_prefix}{page_number - 1}" if page_number > 1 else "",
+            unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if shows_saved_forms else [],
         )
 
     async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[EventListCard], bool]:

@@ -27,6 +27,7 @@ _KEEP: Final = "metadata"
 """The option that imports a column as free-form metadata."""
 _KEY_MAX_CHARS: Final = 64
 _LEAVE_OUT: Final = "-"
+"""The option that excludes a status or ticket name from the import. The API expects "" for it."""
 
 
 class _Status(NamedTuple):

@@ -16,6 +16,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _EXPORTS: Final = ("by", "format", "status", "payment", "category")
+"""The query parameters that are passed on to the export API."""
 _JOBS_SHOWN: Final = 10
 
 

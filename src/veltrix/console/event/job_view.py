@@ -105,9 +105,9 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     accepted = [
         row.person for row in (*notable.items, *planned.items) if row.result == "accepted" and row.person
     ]
-    action, begin = job.order.get("action"), ""
+    action, button_label = job.order.get("action"), ""
     if is_preview and (count := sum(job.counts.get(result, 0) for result in _WOULD_CHANGE)):
-        begin = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
+        button_label = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
             count=count
         )
     consequences = list(_consequences(visitor, event, job)) if is_preview and action else []
@@ -127,7 +127,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         notable.items,
         [row for row in planned.items if not row.explanation],
         bool(notable.next_cursor or planned.next_cursor),
-        begin,
+        button_label,
         action in _DANGEROUS,
     )
 
@@ -140,6 +140,7 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         yield words["seats"].format(count=job.seats)
     if job.total and params["action"] not in _ACTIONS_WITHOUT_MAIL:
         yield visitor.promise(words["mailed"])
+    # Whether only a part of the price is refunded after a cancellation, and the organizer keeps the rest.
     keeps_rest = (
         "from_day" in params
         or "unused" in params

@@ -68,10 +68,15 @@ class JobPages:
                 "choose_ticket_type.html", event=event, titles=ticket_type_titles(visitor, event)
             )
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
-        left_out = (*DISCONTINUATIONS, Action.ASK_TO_CONFIRM, *(() if event.payment else _MONEY_ACTIONS))
-        left_out += tuple(
+        hidden_actions = (
+            *DISCONTINUATIONS,
+            Action.ASK_TO_CONFIRM,
+            *(() if event.payment else _MONEY_ACTIONS),
+        )
+        hidden_actions += tuple(
             action for action, pending in TASK_ACTIONS.items() if selection.get("pending") != pending
         )
+        # For a cancelled multi-day event, refunds can be limited to the days from this one on.
         from_day = None
         if event.status == "cancelled" and event.days:
             path = f"/v1/events/{event.id}/cancellation-impact"
@@ -83,7 +88,7 @@ class JobPages:
                 if action in (*APPLICATION_DECISIONS, Action.ADD_TAG, Action.REMOVE_TAG)
             ]
         elif not takes_applications(event):
-            left_out += tuple(APPLICATION_DECISIONS)
+            hidden_actions += tuple(APPLICATION_DECISIONS)
         return visitor.page(
             "bulk_action.html",
             problem,
@@ -92,7 +97,7 @@ class JobPages:
             orders=(await search(visitor, selection, 1)).total,
             selection=urlencode(selection),
             from_day=from_day,
-            actions=[action.value for action in offered if action not in left_out],
+            actions=[action.value for action in offered if action not in hidden_actions],
             fields=fields,
             faults=visitor.faults(problem),
         )
@@ -129,8 +134,10 @@ class JobPages:
         """Start or stop a job."""
         path = f"/v1/jobs/{quote(visitor.call.params['job'])}"
         if fields.get("action") == "begin":
-            is_optional = kind_of(await visitor.api.read(JobOut, path)).reads_file
-            await visitor.api.post(f"{path}/begin", {"mail": bool(fields.get("mail")) or not is_optional})
+            is_mail_optional = kind_of(await visitor.api.read(JobOut, path)).reads_file
+            await visitor.api.post(
+                f"{path}/begin", {"mail": bool(fields.get("mail")) or not is_mail_optional}
+            )
         elif fields.get("action") == "stop":
             await visitor.api.delete(path)
         else:

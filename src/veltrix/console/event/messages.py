@@ -204,6 +204,7 @@ async def _form(
     faults = _by_field(visitor.faults(problem))
     if "texts" in faults:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
+    # `earlier` describes the attendees of earlier events, who can be chosen as recipients instead.
     earlier, count_texts, count = await reach(visitor, event, fields), visitor.text["messages"], people.total
     if fields.get("audience") == EARLIER:
         count_texts, count = (
@@ -220,6 +221,7 @@ async def _form(
     fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
     filters = await filter_fields(visitor, event, totals.tags, fields)
+    # Filters that have no visible input must still be submitted with the form.
     without_field = body["to"].keys() - {"q", *(field.name for field in filters)}
     return visitor.page(
         "write_message.html",
@@ -373,6 +375,7 @@ def _by_field(faults: dict[str, str]) -> dict[str, str]:
     for pointer, text in faults.items():
         parts = pointer.removeprefix("query:").strip("/").split("/")
         if parts[0] == "texts":
+            # For example, /texts/en/subject becomes subject.en.
             name = ".".join([*parts[2:], *parts[1:2]]) if len(parts) > 2 else "texts"
         else:
             name = parts[-1]

@@ -45,6 +45,7 @@ from veltrix.web.requests import HttpResponse
 
 _ACTIONS: Final = ("open", "close", "cancel", "delete")
 _CANCEL_DATE: Final = "cancel_date"
+"""The name of the confirmation for cancelling one occurrence of a series."""
 _ARCHIVING: Final = {"archive": True, "restore": False}
 _COMPARISON_COOKIE: Final = "veltrix_beside"
 """Per-event cookie that stores the event chosen for comparison."""
@@ -115,8 +116,10 @@ class OverviewPages:
                 await visitor.api.delete(f"/v1/events/{event}", key=fields["key"])
                 return visitor.redirect("/console", "event_delete")
             await visitor.api.post(f"/v1/events/{event}/{action}", key=fields["key"])
+        # Choose the success message. The field `sure` lists the confirmations that the member has given.
         done = "date_cancel" if _CANCEL_DATE in fields["sure"].split() else f"event_{action}"
         if action == "cancel" and (refund := fields.get("return_money")):
+            # The refund job is a second request, so it needs a different idempotency key.
             body, key = {"action": "return_money", "at_once": True}, f"{fields['key']}+"
             if refund == "remaining":
                 body["from_day"] = fields.get("from_day", "")
@@ -127,6 +130,9 @@ class OverviewPages:
         return visitor.redirect(f"/console/events/{event}", done)
 
     async def _can_cancel_ended(self, event_id: str) -> bool:
+        """Return whether the event ended recently, and its version of the business rules allows cancelling
+        it.
+        """
         event = (await self._event_cache.latest(event_id)).event
         return has_just_ended(event, self.console.clock.now_ms()) and await self.console.has_rules(
             event_id, Fix.RESCHEDULING.since
@@ -253,7 +259,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     people = await count_recipients(visitor, event)
     payment_totals = (await visitor.api.read(EventSummary, f"{path}/summary")).payments
     invited = (await visitor.api.read(InvitationPage, f"{path}/invitations", limit=1)).counts
-    people += invited.none - invited.unsent
+    people += invited.none - invited.unsent  # invitees who were mailed and have not replied
     impact = await visitor.api.read(CancellationImpact, f"{path}/cancellation-impact")
     words = visitor.text["questions"]["choices"]
     note = await mail_forecast(visitor, event.time_zone, people, bulk=False)

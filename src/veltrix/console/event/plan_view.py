@@ -109,6 +109,7 @@ class PlanWords:
         return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
 
     def _describe_trouble(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
+        # Round to whole percent, at least 1. `format_percent` takes basis points.
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
         answer = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
@@ -200,6 +201,7 @@ def _unit_of(seconds: float) -> str:
 
 
 def _path(curve: PlanCurve, end_s: int, top: int) -> str:
+    """Return the SVG path of a queue curve, scaled so that `end_s` and `top` are the ends of the axes."""
     return "M" + "L".join(
         f"{min(100, step * curve.step_s / end_s * 100):.1f} {max(0, 100 - people / top * 100):.1f}"
         for step, people in enumerate(curve.waiting)

@@ -28,6 +28,7 @@ from veltrix.web.requests import HttpResponse, Sendable
 
 _SINGLE_BADGE_SIZES: Final = ("90x55", "86x54", "74x105", "105x148")
 _LETTER_HEIGHT_MM: Final = 280
+"""Label sheets up to this height are US Letter, and taller ones are A4."""
 _CUSTOM_SIZE: Final = "own"
 _FILES: Final = {
     "badges": ("labels", "codes", "skip", *SELECTION),

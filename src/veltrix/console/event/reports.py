@@ -19,6 +19,8 @@ from veltrix.web.requests import HttpResponse, Sendable
 
 _CHOICE_KINDS: Final = ("choice", "multiple", "boolean", "yes_no")
 _LISTED: Final = (*_CHOICE_KINDS, "text", "long_text", "number")
+"""The kinds of questions that the print dialog receives as `listed`."""
+""""""
 _FILES: Final = {"workbook": "report-workbook", "answers": "answer-list"}
 _QUESTION_FIELD_PREFIX: Final = "q."
 _OVERVIEW_ANSWERS_MAX: Final = 5
@@ -115,6 +117,7 @@ def _answers(
     visitor: Visitor, event: EventOut, question: QuestionTotals, limit: int | None = None
 ) -> Answers:
     words, answers, blank = visitor.text["reports"], question.answers[:limit], question.unanswered
+    # Add a line for the people who gave no answer. `places` counts those who have seats.
     if question.kind != "file" and blank and blank.places + blank.waiting:
         answers.append(AnswerTotal(blank.places, blank.unpaid, blank.waiting, "", words["unanswered"]))
     lines = []

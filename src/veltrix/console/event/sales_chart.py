@@ -20,6 +20,7 @@ _SHORT_H: Final = 3 * _DAY_H
 _WIDTH: Final = 600
 _HEIGHT: Final = 200
 _STEPS: Final = (1, 2, 5)
+"""Axis labels are spaced by one of these numbers times a power of ten."""
 _LINES_MAX: Final = 5
 
 
@@ -57,6 +58,7 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
     if not any(current.hours.values()):
         return None
     now, starts = fmt.now_ms // HOUR_MS, current.starts_ms // HOUR_MS
+    # The earlier event's sales, moved in time so that both events start at the same hour.
     shifted = {}
     if earlier is not None:
         shift = (current.starts_ms - earlier.starts_ms) // HOUR_MS
@@ -91,6 +93,7 @@ def _span(first: int, end: int, zone: str) -> tuple[int, int]:
 
     A long axis spans whole days from midnight.
     """
+    # `-(-a // b)` divides and rounds up, so that the length is a multiple of `_PARTS`.
     if end - first <= _SHORT_H:
         return first, -(-max(end - first, 1) // _PARTS) * _PARTS
     moment = datetime.fromtimestamp(first * HOUR_MS / 1000, ZoneInfo(zone))

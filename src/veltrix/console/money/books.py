@@ -25,6 +25,7 @@ _PAGE: Final = "/console/finances/books"
 _JOBS: Final = 50
 """The number of recent jobs searched for the latest accounting export."""
 _MONTHS: Final = 24
+"""The number of recent months offered for export."""
 
 
 class MonthlyBookPages:
@@ -58,6 +59,7 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
         ):
             waiting = visitor.text["invoices"]["open_questions"].format(count=count)
             return ask_confirmation(visitor, None, fields, "books_with_questions", people=0, who=waiting)
+        # The field `sure` lists the confirmations that the member has already given.
         if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
             "sure", ""
         ):
@@ -80,6 +82,7 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+    """Render the page with the result of the latest export job, whose parameters are in `job.order`."""
     jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS)).items
     job = next((job for job in jobs if job.kind == "invoice_books"), None)
     unpaid, chosen = (job.open_invoices or []) if job else [], chosen_month(visitor)

@@ -26,6 +26,7 @@ _NEWEST_ROWS: Final = 6
 _PAGE_ROWS: Final = 50
 _REFUNDS_SHOWN: Final = 3
 _DAYS_BACK: Final = 3_650
+"""How far into the past the link to the previous month is offered."""
 _TOTALS: Final = "/v1/journal/totals"
 
 

@@ -77,6 +77,7 @@ class InvoiceSettingPages:
 
     @console_form("/invoices", "saveInvoices", Scope.ADMIN)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        # These actions start the monthly accounting export instead of saving settings.
         if fields.get("action") in ("archive", "workbook"):
             return await make_books(visitor, fields)
         saved, part = await invoice_details(visitor), fields.get("part", "")
@@ -107,6 +108,7 @@ async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
     if not await _find_ticket_type(visitor, _has_vat, "draft", "open"):
         return ["receipts", "exempt"]
     has_exempt = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
+    # `receipts` chooses plain receipts instead of invoices, and `exempt` is the reason for charging no VAT.
     return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(has_exempt)
 
 

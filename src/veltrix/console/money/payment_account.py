@@ -73,6 +73,7 @@ class PaymentAccountPages:
                 selling = _titles(visitor, await _sold_online(visitor, "open"))
                 if selling:  # ask in the dialog, because a confirmation page would embed the secret key
                     return _dialog(visitor, account, fields, invalid_body(), selling)
+            # The API key, the webhook signing secret, and the token for reading payouts.
             secrets = {name: fields.get(name, "") for name in ("secret", "notice_secret", "books_secret")}
             methods = [method for method in METHODS.get(provider, ()) if fields.get(f"{provider}.{method}")]
             await visitor.api.put(_ACCOUNT, {"provider": provider, "methods": methods, **secrets})
@@ -171,6 +172,7 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         online_only_events
     )
     words = visitor.text["payment_account"]
+    # `practised` is the number of orders made in test mode.
     test_orders_note = words["practised" if account.practised else "practised_zero"].format(
         count=account.practised
     )

@@ -88,6 +88,7 @@ async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None
     for payment in await _problems(visitor):
         if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
             people = len({refund.registration for refund in owed})
+            # After a ticket transfer, the original payer (`owed_to`) is notified too.
             people += any(refund.owed_to and refund.owed_to.email for refund in owed)
             money = visitor.fmt.money(sum(refund.amount_minor for refund in owed), payment.currency)
             return ask_confirmation(
@@ -141,6 +142,7 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
             words["received"], money(sums.paid_minor + sums.returned_minor + sums.charged_back_minor), sources
         )
     ]
+    # A refund is undecided until the organizer grants it or keeps the money as a fee.
     label, refund_minor, undecided = words["to_return"], sums.refund_minor, ""
     if event.status == "cancelled":
         refund_minor = sums.paid_minor - sums.fee_minor

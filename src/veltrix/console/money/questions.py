@@ -48,6 +48,7 @@ class Question:
 def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
     """Build the question for a bank transfer that could not be matched to an order."""
     words = visitor.text["payments"]
+    # `suggestion` lists the orders to which the transfer probably belongs, each with its share.
     explanation, parts = words["reasons"][question.reason], question.suggestion
     if parts:
         explanation += f" {words['by'][question.suggested_by]}"
@@ -85,9 +86,11 @@ def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]
     words, reason = visitor.text["payments"], question.reason
 
     def answer(text: str, action: str) -> Link:
+        """Return a button that posts `action`. `text` is the key of its label."""
         return Link(words[text], "", action=action)
 
     def choose(text: str) -> Link:
+        """Return a link to the dialog in which the organizer chooses the order."""
         return Link(words[text], f"{payments_page(visitor)}?payment={question.id}", dialog=True)
 
     missing_minor = sum(part.due_minor for part in question.suggestion) - question.amount_minor

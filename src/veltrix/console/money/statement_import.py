@@ -21,6 +21,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _COLUMN_FAULTS: Final = frozenset({"no_amounts", "two_readings", "unknown_direction"})
+"""The error codes after which the member is asked to map the columns by hand."""
 
 
 class BankFilePages:
@@ -89,7 +90,9 @@ async def _dialog(
 ) -> HttpResponse:
     event, back = await event_in_path(visitor), payments_page(visitor)
     questions = [payment for payment in report.payments if payment.question] if report else []
-    elsewhere = any(event and payment.event and payment.event.id != event.id for payment in questions)
+    concerns_other_events = any(
+        event and payment.event and payment.event.id != event.id for payment in questions
+    )
     return visitor.page(
         template,
         problem,
@@ -98,7 +101,7 @@ async def _dialog(
         upload_to=f"{back}/files" if event else back,
         report=report,
         outcome=list(_outcome(visitor, report)) if report else [],
-        questions_page=(FINANCES_PAGE if elsewhere else back) if questions else "",
+        questions_page=(FINANCES_PAGE if concerns_other_events else back) if questions else "",
         event_name=partial(event_name, visitor),
         **values,
     )

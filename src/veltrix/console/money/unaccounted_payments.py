@@ -38,11 +38,12 @@ class UnaccountedPages:
         action = fields.get("action", "")
         if action == "refund" and not confirmed(fields):
             return await _ask_before_refund(visitor, fields)
-        accepted = re.match(r"[0-9]{1,15}", fields.get("sure", ""))
+        # The confirmation field `sure` starts with the excess that the member has agreed to refund.
+        confirmed_excess = re.match(r"[0-9]{1,15}", fields.get("sure", ""))
         body = {
             "action": action,
             "registration": fields.get("registration", ""),
-            "excess_minor": int(accepted[0]) if accepted else 0,
+            "excess_minor": int(confirmed_excess[0]) if confirmed_excess else 0,
         }
         try:
             await visitor.api.post(f"{_API}/{quote(fields.get('payment', ''), safe='')}/settle", body)

@@ -70,6 +70,7 @@ class BrandingPages:
         saved = await visitor.api.read(BrandingOut, path)
         inherited = await self._inherited_colour(visitor)
         try:
+            # Keep changes that somebody else saved while the form was open.
             merged = merge_edits(upload.fields, _fields(saved, inherited))
             changes = {name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER)}
             colour = merged["colour"].lower()

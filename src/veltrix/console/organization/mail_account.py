@@ -96,6 +96,7 @@ async def _status(visitor: Visitor, confirmation: str = "", *, is_tested: bool =
 def _form(
     visitor: Visitor, account: MailAccountOut | None, submitted: Fields, problem: Problem | None = None
 ) -> HttpResponse:
+    # Flatten the account into form fields, with names such as `imap.host` for nested values.
     fields: Fields = {}
     for name, value in msgspec.to_builtins(account or {}).items():
         if isinstance(value, dict):

@@ -118,6 +118,10 @@ class MailTextPages:
         *,
         tested: str = "",
     ) -> HttpResponse:
+        """Render the editor with a preview. `tested` is the address to which a test mail was just sent.
+
+        The field `seen` holds hashes of the stored texts, by which saving detects concurrent edits.
+        """
         preview, saved_fields = None, _fields(saved)
         try:
             preview = await visitor.api.call(Preview, "POST", f"{_api_path(visitor)}/preview", _body(fields))

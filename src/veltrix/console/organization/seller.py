@@ -24,6 +24,7 @@ SETTINGS: Final = "/console/branding"
 _BRANDING_FIELDS: Final = {"seller": ("name", "address"), "contact": ("contact",)}
 _PARTS: Final = (*_BRANDING_FIELDS, *LEGAL_TEXTS)
 _FORM_MAX_BYTES: Final = len("%E2%80%99") * limits.LEGAL_TEXT_MAX_CHARS * len(LEGAL_TEXTS)
+"""Room for all legal texts, even if each character is three percent-encoded bytes."""
 _LINK: Final = re.compile(r"\w+://\S*|[\w-]+(\.[\w-]+)+(/\S*)?")
 
 

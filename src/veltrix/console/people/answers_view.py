@@ -35,6 +35,7 @@ from veltrix.schemas.registration_responses import (
 Answered = list[tuple[str, str]]
 """Questions with their answers as text."""
 _PLAIN: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
+"""Matches an amount without a currency or thousands separators, such as 12 or 12,50."""
 
 
 def by_ticket(tickets: Sequence[SeatOut]) -> list[SeatOut]:
@@ -153,6 +154,7 @@ def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut])
 
 
 def last_valid_day(event: EventOut, visit_pass: CardLeft) -> date:
+    # `valid_until` is exclusive, so midnight belongs to the previous day.
     ends = datetime.fromisoformat(visit_pass.valid_until) - timedelta(seconds=1)
     return ends.astimezone(ZoneInfo(event.time_zone)).date()
 
@@ -166,5 +168,6 @@ def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict
         if ticket_type.key == ticket.category and ticket_type.card and ticket.status == "active"
     )
     visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
+    # The API takes the difference from the number of visits bought.
     body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}
     return body | {"valid_until": typed_instant(until, event.time_zone, end_of_day=True)}

@@ -88,6 +88,7 @@ def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> 
     ]
     need = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
     waitlist = event.waitlist
+    # With a strict waitlist, nobody may overtake those who wait, even if seats are free.
     must_queue = waitlist and waitlist.mode is WaitlistMode.STRICT and seats.waiting and len(seats.pools) == 1
     if not must_queue and all(pool.free >= need[pool.key] for pool in seats.pools):
         return "seats"

@@ -62,15 +62,15 @@ class GuestListPages:
 async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
     event, query = await read_event(visitor), visitor.query
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
-    applications, applied = None, totals.registrations.get("applied", 0)
-    if applied or takes_applications(event):
-        applications = await read_applications(visitor, event, applied, query.get("cursor", ""))
-    invites = event.invited_only or totals.has_invitations or applications is None
+    applications, application_count = None, totals.registrations.get("applied", 0)
+    if application_count or takes_applications(event):
+        applications = await read_applications(visitor, event, application_count, query.get("cursor", ""))
+    shows_invitations = event.invited_only or totals.has_invitations or applications is None
     return visitor.page(
         "guests.html",
         problem,
         event=event,
         shortcuts=list(shortcuts_of(visitor, event, totals, None)),
         applications=applications,
-        invited=await read_invited(visitor, event) if invites else None,
+        invited=await read_invited(visitor, event) if shows_invitations else None,
     )

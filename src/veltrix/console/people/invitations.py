@@ -25,6 +25,7 @@ from veltrix.web.requests import HttpResponse, Sendable
 
 _EARLIER_EVENT_PREFIX: Final = "earlier."
 _FORM_MAX_BYTES: Final = len("%40") * limits.INVITATION_LIST_MAX_BYTES
+"""The size limit of the form. Percent-encoding can triple the size of the address list."""
 _NEWEST_SHOWN: Final = 5
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
 _TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", InvitationAnswer.NONE: "warn"}
@@ -91,6 +92,7 @@ class InvitationPages:
         base, body = f"/v1/events/{event.id}", _body(fields)
         with on_problem(_form, visitor, event, fields):
             if confirmed(fields):
+                # The value of the confirmation field `sure` also serves as the idempotency key.
                 await visitor.api.post(f"{base}/invitations", body, key=fields["sure"])
                 return visitor.redirect(f"/console/events/{event.id}/guests", "invited")
             preview = await visitor.api.call(InvitationPreview, "POST", f"{base}/invitation-preview", body)

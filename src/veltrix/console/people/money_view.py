@@ -97,6 +97,7 @@ def refundable_minor(order: Order, online: PaymentShown) -> int:
 
 def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> DocumentsView:
     words, documents = document_words(visitor, receipts=invoices.receipts), invoices.items
+    # A cancellation document names the number of the invoice that it cancels in `about`.
     voided = {(document.about, document.total_minor) for document in documents if document.cancels}
     latest = {document.order: document for document in documents}
     rows = []
@@ -109,6 +110,7 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
         is_former = document.order != invoices.order and document is latest[document.order]
         rows.append(DocumentRow(document, badge, is_former and not document.cancels))
     current, write = latest.get(invoices.order), None
+    # No document is issued for an erased contact, a free order, or an order in test mode (`practice`).
     if order.view.contact and invoices.total_minor and not order.registration.practice:
         label = "write" if current is None else "add_address" if current.lacks_address else "again"
         write = Action(words[label], f"{order.path}/invoices", icon="document")
@@ -145,6 +147,7 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
     ):
         if minor:
             yield line(name, -minor)
+    # The part of the refund that the organizer may still keep. A promised refund cannot be kept.
     undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
     for name, minor in (
         ("due", payment.due_minor),

@@ -22,6 +22,7 @@ async def offered_prices(visitor: Visitor, queries: Queries, registration_id: st
         raise Problem("unknown_event")
     event = view.event
     order = await queries.registration(registration_id) if registration_id else None
+    # Newer versions of the business rules price an added ticket as the checkout does.
     as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
     return {
         ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=as_checkout)

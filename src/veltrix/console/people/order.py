@@ -78,10 +78,12 @@ class Order:
         ]
 
     def title_of(self, ticket: SeatOut) -> str:
+        """Return the names of the ticket's type, time slot and seat. An add-on with a slot omits its type."""
         keys = ("" if ticket.slot and ticket.addon_to else ticket.category, ticket.slot, ticket.spot)
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
     def seat_label(self, ticket: SeatOut) -> str:
+        """Return the ticket's title, followed by the attendee's name if there is one."""
         title = self.title_of(ticket)
         return f"{title} · {ticket.attendee.name}" if ticket.attendee else title
 

@@ -24,7 +24,9 @@ _ORDERS_PER_PAGE: Final = 50
 _ENDED: Final = ("cancelled", "expired")
 _CHECKBOX_PREFIX: Final = "chosen."
 _TICKETS_SHOWN: Final = 4
+"""How many of the best-selling ticket types get a filter link."""
 _PAGES: Final = {"write": "messages/new", "badges": "print", "more": "actions"}
+"""The page that each action opens for the selected people. Other actions start a job."""
 
 
 class PeoplePages:

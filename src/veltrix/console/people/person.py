@@ -86,6 +86,7 @@ _RECIPIENT_COUNTS: Final = {
 }
 """The number of mail recipients, for actions that do not notify every ticket holder."""
 _LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "list")
+"""The query parameters with which a link may prefill a dialog."""
 
 
 class PersonPages:
@@ -127,6 +128,7 @@ class PersonPages:
                     visitor, self._queries, await read_order(visitor), action, fields, problem
                 )
             return await person_page(visitor, await read_order(visitor), problem)
+        # The field `list` marks a dialog that was opened from the guest list.
         path = f"/console/events/{order.event.id}/guests" if "list" in fields else order.path
         return visitor.redirect(path, _SUCCESS_TEXTS.get(action, "saved"))
 
@@ -175,6 +177,7 @@ async def _confirmation(
     minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, amount) if payment else 0
     money = visitor.fmt.money(abs(minor), payment.currency) if payment and isinstance(minor, int) else ""
     choice, note, tickets = "", "", []
+    # A refund of more than is owed needs further choices, such as the ticket that it applies to.
     if payment and order.is_active and isinstance(amount, int) and abs(amount) > (payment.refund_minor or 0):
         if order.can_change:
             choice = "cost_less" if action == "paid" else ""  # or else the amount is due again

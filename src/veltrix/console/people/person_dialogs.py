@@ -154,6 +154,7 @@ def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, in
         (ticket for ticket in order.registration.seats if str(ticket.number) == fields.get("seat")), None
     )
     wants_extra = action == "addons" or bool(action == "move" and ticket and ticket.addon_to)
+    # A ticket can change only to a type that admits the same number of people.
     admits = {ticket_type.key: ticket_type.admits for ticket_type in order.event.categories}
     ticket_types = [
         ticket_type
@@ -197,5 +198,6 @@ def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> 
         "source": "at_door" if payment and payment.method == "at_door" else "transfer",
     }
     payments = (payment.money or ()) if payment else ()
+    # `of_giver` marks a payment by a previous holder, who has since transferred the ticket.
     was_passed_on = any(money.of_giver for money in payments if money.reference == fields.get("payment"))
     return initial, {"currency": currency, "was_passed_on": was_passed_on}

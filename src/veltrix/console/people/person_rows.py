@@ -107,6 +107,7 @@ class PersonRows:
         )
 
     def _tickets(self, held: Sequence[SeatOut]) -> str:
+        # Count a group ticket once: `part_of` links its members to the group's main ticket.
         type_keys = {ticket.part_of or ticket.number: ticket.category for ticket in held}
         counts = Counter(self._titles.get(key, key) for key in type_keys.values())
         parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
@@ -135,6 +136,7 @@ class PersonRows:
             badges.append(_money_badge(self._visitor, payment, words))
         elif payment and owes and (status == "held" or payment.due_minor >= payment.total_minor):
             badges.append(Badge(words["unpaid"]))
+        # The order's position in the result of the draw (ticket lottery).
         if order.entry and order.entry.place:
             badges.append(Badge(words["place"].format(count=order.entry.place), "plain"))
         if order.needs_mail_code:

@@ -144,6 +144,8 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Ac
     kinds = {
         ticket_type.key: (ticket_type.addon_to is None, ticket_type.admits) for ticket_type in ticket_types
     }
+    # Offer a change if the ticket has a slot or a comparable type exists. Members of a group ticket
+    # (`part_of`) cannot be changed or cancelled individually.
     if not ticket.part_of and (ticket.slot or list(kinds.values()).count(kinds[ticket.category]) > 1):
         yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
     if ticket.spot:
@@ -179,6 +181,7 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
     if entry.amount_minor and entry.currency:
         parts.append(visitor.fmt.money(entry.amount_minor, entry.currency))
     by = words["by_organizer"] if entry.by == "organizer" else ""
+    # Show the actor's name, unless it is only the id of an API key, a member or a series.
     if by and entry.name and not entry.name.startswith(("key_", "mem_", "srs_")):
         by = entry.name
     note = " · ".join(filter(None, (entry.note or "", *(entry.tags or ()))))

@@ -18,7 +18,9 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     if target is None or ticket is None or ticket.category == target.key:
         return ""
     before = statement_of(event, registration)
+    # Newer versions of the business rules price the new ticket as the checkout does.
     as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
+    # Simulate the change, and compare the order's totals (its statement) before and after.
     moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=as_checkout)
     after = statement_of(event, moved)
     words = visitor.text["ticket_change"]
@@ -40,4 +42,5 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
 
 
 def _automatic_minor(statement: Statement) -> int:
+    """Return the amount that is refunded automatically, in minor currency units."""
     return sum(line.automatic_minor for line in statement.payments)

@@ -57,6 +57,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     if not order.is_active:
         return alerts
     own_id = order.registration.id
+    # Check whether a mail to the contact has bounced.
     if (await search(visitor, {"registrations": own_id, "mail": "returned"}, 1)).total:
         correct = [Action(words["correct"], order.dialog("edit"))] if order.can_change else []
         unblock = Action(
@@ -112,6 +113,7 @@ class _MoneyAlerts:
         return self._visitor.fmt.money(minor, self._payment.currency)
 
     def _post(self, label: str, action: str, minor: int, **fields: str) -> Action:
+        """Return a button that posts `action` with an amount in minor currency units."""
         amount = format_amount_input(minor, self._payment.currency, self._visitor.language)
         return Action(self._words[label], post={"action": action, "amount": amount, **fields})
 
@@ -238,9 +240,11 @@ class _MoneyAlerts:
         }
         amounts = Counter[tuple[str | None, str | None]]()
         for money in self._payment.money or ():
+            # `of_giver` marks a payment by a previous holder.
             if money.of_giver:
                 payer = money.paid_by or payers.get(money.id or "")
                 amounts[(payer.name, payer.email) if payer else (None, None)] += money.give_back_minor or 0
+        # Unary plus drops the payers who are owed nothing.
         for (name, email), minor in (+amounts).items():
             text = self._words["previous_holder" if email else "previous_holder_unknown"]
             yield text.format(amount=self._money(minor), name=name, email=email)

@@ -144,6 +144,7 @@ async def settings_of(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -
             f"{options}/warning",
         ),
     ]
+    # `sale.event` is the event that sells the series' passes, if any. The row goes below the price.
     if sale.event or not series.only_together:
         offers = ", ".join(_pass_offers(visitor, whole, sale))
         settings.insert(3, Setting(words["passes"], offers or words["no_passes"], f"{options}/passes"))

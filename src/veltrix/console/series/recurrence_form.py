@@ -39,6 +39,7 @@ _CHECKBOX_PREFIX: Final = "on."
 _KEPT: Final = "kept"
 """The choice that keeps a stored rule which no other choice can express."""
 _POSITIONS: Final = (1, 2, 3, 4, 5, -2, -1)
+"""Positions within a month, as in "second Tuesday". -1 is the last, and -2 the last but one."""
 _WORKDAYS: Final = ",".join(DAYS[:5])
 _LONGEST_MONTH_DAYS: Final = 31
 _FEBRUARY: Final = 2
@@ -127,6 +128,7 @@ def fields_of(calendar: Recurrence, zone: str) -> Fields:
         fields |= {"end": "count", "count": parts["COUNT"]}
     elif "UNTIL" in parts:
         until = local_until(parts["UNTIL"], zone)
+        # If the rule ends before that day's start time, the previous day is the last one.
         last_day = until.date() - timedelta(days=until.time() < starts.time())
         fields |= {"end": "until", "until": last_day.isoformat()}
     if not parts:
@@ -203,6 +205,7 @@ def plan_recurrence(
         return RecurrencePlan({"rule": rule}, [], [words["no_rule"]])
     stored = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
     dates = [(at, boxes.get(at, not is_excluded(datetime.fromisoformat(at), stored))) for at in sorted(shown)]
+    # An exclusion is either a start time or a whole day (`at[:10]`). Ticking a date removes both.
     included = {name for at, ticked in dates if ticked for name in (at, at[:10])}
     without = [exception for exception in stored if exception not in included]
     without += [

@@ -37,7 +37,9 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _DEFAULT_COUNT: Final = 10
+"""The suggested number of occurrences of a new series."""
 _DEFAULT_DAYS: Final = 8
+"""The suggested number of days of a multi-day event."""
 _DAY: Final = timedelta(days=1)
 _NAMED_DATES: Final = 4
 
@@ -93,6 +95,7 @@ class _Subject:
 
     @property
     def is_booked_course(self) -> bool:
+        """Whether the series is sold only as a whole (a course), and people have tickets for it."""
         return bool(self.booked) and self.series is not None and self.series.only_together
 
 

@@ -70,8 +70,11 @@ class SeriesTabs:
         is_past, cursor = _is_past(whole, query), query.get("cursor", "")
         page = await _dates(visitor, whole, is_past, _ROWS if cursor or is_past else _FIRST_ROWS, cursor)
         sale = await visitor.api.read(CardSaleOut, f"{whole.api_path}/cards")
+        # `model` is the occurrence whose settings represent the series.
         series, model = whole.series, whole.model
-        books_dates = bool(sale.event) or (series.changeable_until is not None and not series.only_together)
+        has_passes_or_rebooking = bool(sale.event) or (
+            series.changeable_until is not None and not series.only_together
+        )
         return visitor.page(
             "series.html",
             series=series,
@@ -80,7 +83,9 @@ class SeriesTabs:
             rows=[_date_row(visitor, whole, occurrence) for occurrence in page.items],
             more=_next_page(page.next_cursor, is_past),
             settings=await settings_of(visitor, whole, sale),
-            practising=books_dates and model is not None and await uses_test_payments(visitor, model),
+            practising=has_passes_or_rebooking
+            and model is not None
+            and await uses_test_payments(visitor, model),
         )
 
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
@@ -124,11 +129,11 @@ class SeriesTabs:
     @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
     async def money(self, visitor: Visitor) -> HttpResponse:
         whole, api = await visitor.enter_series(), visitor.api
-        first = await api.read(SeriesDatePage, f"{whole.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX)
-        adds_up = first.next_cursor is None or "money" in visitor.query
+        first_page = await api.read(SeriesDatePage, f"{whole.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX)
+        computes_totals = first_page.next_cursor is None or "money" in visitor.query
         sale = await api.read(CardSaleOut, f"{whole.api_path}/cards")
         summary = await api.read(EventSummary, f"/v1/events/{sale.event}/summary") if sale.event else None
-        sums = (await api.read(SeriesSums, f"{whole.api_path}/money")).items if adds_up else None
+        sums = (await api.read(SeriesSums, f"{whole.api_path}/money")).items if computes_totals else None
         pass_sums = summary.payments if summary and summary.complete else None
         return visitor.page(
             "series_money.html",
@@ -184,6 +189,7 @@ def _filters(visitor: Visitor, whole: WholeSeries, is_past: bool) -> list[Link]:
 def _date_row(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> DateRow:
     starts, zone, fmt = occurrence.starts_at, whole.series.time_zone, visitor.fmt
     href = f"/console/events/{occurrence.event}" if occurrence.event else ""
+    # Times are ISO strings: [:10] is the date, and [11:16] the time of day.
     is_today = starts[:10] == whole.now[:10]
     is_usual = whole.model is not None and starts[11:16] == whole.model.starts_at[11:16]
     has_door = is_today and occurrence.status in ("open", "closed") and visitor.api.may(Scope.DOOR)

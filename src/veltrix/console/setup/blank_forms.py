@@ -45,6 +45,7 @@ class BlankFormPages:
 
 
 def _index(visitor: Visitor, event: EventOut) -> int:
+    """Return the position of the question whose key is in the `row` parameter. Raises `Problem`."""
     for index, question in enumerate(event.form.questions):
         if question.key == visitor.query.get("row"):
             return index

@@ -30,6 +30,7 @@ from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
 _YEAR: Final = timedelta(weeks=52)
+"""A year in whole weeks, so that a copy falls on the same weekday."""
 
 
 class CopyPages:
@@ -81,6 +82,7 @@ class CopyPages:
         problem: Problem | None = None,
         faults: dict[str, str] | None = None,
     ) -> HttpResponse:
+        # Only the number of messages is needed, so `str` leaves their times unchanged.
         planned = copy_scheduled_messages(await _messages(visitor, event), str)
         return visitor.page(
             "copy.html", problem, event=event, fields=fields, faults=faults or {}, planned=len(planned),

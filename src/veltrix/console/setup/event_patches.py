@@ -36,8 +36,10 @@ _UNPAID: Final = {
     "network_percent": limits.UNPAID_NETWORK_PERCENT,
     "mailbox_seats": limits.UNPAID_MAILBOX_SEATS,
 }
+"""The default limits on unpaid tickets, per IP network and per e-mail address."""
 REMINDER: Final = "reminder."
 _KEPT_DAYS: Final = 30
+"""The suggested retention period for form answers."""
 
 
 class Patch(NamedTuple):
