@@ -165,7 +165,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
 def _check_options(
     config: Config, *, new_log: bool, new_keys: bool, held: Held | None, check: bool, changes: bool
 ) -> None:
-    """Refuse options that do not go together."""
+    """Reject incompatible options. `changes` is true if any other option that changes data was given."""
     from veltrix.cli.common.failures import Failure
 
     if check and (changes or new_log or new_keys or held):

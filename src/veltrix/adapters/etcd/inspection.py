@@ -106,7 +106,7 @@ def _inspect_cluster(client: EtcdClient, servers: tuple[Server, ...], patroni: s
     patroni_keys: dict[str, bytes] | None = None
     with suppress(PortError):  # Veltrix' user may have no right to read Patroni's keys
         patroni_keys = {entry.key: entry.value for entry in client.list(patroni).entries}
-    lease = uuid.uuid4().int >> 66
+    lease = uuid.uuid4().int >> 66  # 62 bits, because a lease id is a signed 64-bit integer
     min_ttl_s = client.lease_grant(lease, _SHORTEST_S)
     client.lease_revoke(lease)
     return Inspection(servers, "", members, min_ttl_s, patroni_keys)

@@ -112,6 +112,7 @@ class MemoryQueries:
         return earliest
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
+        """Return the entries that take part in the event's draw (lottery)."""
         self._check_open()
         registrations = (self._tables.registrations[id_] for _, id_ in self._tables.arrivals.get(event, ()))
         return listed_among(registrations)
@@ -126,6 +127,7 @@ class MemoryQueries:
         return bisect_left(waitlist, registration.arrival, key=lambda item: item[0])
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
+        """Return a command's decision, and the fact that is its direct result (`own_seq`), if any."""
         self._check_open()
         decision = self._tables.commands.get(command)
         if decision is None:
@@ -208,6 +210,7 @@ class MemoryQueries:
         return len(tables.partitions) + logged + states
 
     async def quarantined(self, partition: int) -> dict[int, str]:
+        """Return the error details, by log offset, of the commands whose processing raised an error."""
         self._check_open()
         stored = self._tables.partitions.get(partition)
         decisions = [] if stored is None else stored.decisions

@@ -43,6 +43,7 @@ class MemoryClusterSettings:
         return next((document for document in await self.history() if document.version == number), None)
 
     async def history(self) -> list[SettingsDocument]:
+        # The first document is the empty default, which is not part of the history.
         kept = self._store.documents[1:][-limits.SETTINGS_HISTORY_MAX :]
         return kept[::-1]
 

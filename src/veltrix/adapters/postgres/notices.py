@@ -40,6 +40,7 @@ _LIMIT_PARAMETERS: Final = 5
 
 
 def _function_call_sql(function: str, parameters: int) -> str:
+    """Return the SQL that calls a function with the given number of parameters."""
     return f"notification.{function}({', '.join(f'${number + 1}' for number in range(parameters))})"
 
 
@@ -102,7 +103,7 @@ class PostgresNotices(PostgresDeliveries):
     ) -> list[Claimed]:
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         values = (
-            *(now_ms, limit, lease_ms, LEASE_LOST, HELD_UNKNOWN, disabled_detail("")),
+            *(now_ms, limit, lease_ms, LEASE_LOST, HELD_UNKNOWN, disabled_detail("")),  # texts for `detail`
             *columns(
                 [(name, *_limit_row(named_limit)) for name, named_limit in allowed.named.items()],
                 _LIMIT_PARAMETERS,
@@ -110,11 +111,12 @@ class PostgresNotices(PostgresDeliveries):
             *_limit_row(allowed.others),
         )
         return [
-            Claimed(Notice.from_row(fields), attempts + 1 - before, fence + 1)
-            for attempts, before, fence, *fields in await self._write(_CLAIM, values)
+            Claimed(Notice.from_row(fields), attempts + 1 - attempts_before_replay, fence + 1)
+            for attempts, attempts_before_replay, fence, *fields in await self._write(_CLAIM, values)
         ]
 
     async def correct_times(self, now_ms: int) -> int:
+        """Move future timestamps back after the clock was set back. Return the number of changed notices."""
         values = (now_ms, round(limits.THROTTLED_MAX_S * 1000))
         return int((await self._write(_CORRECT_TIMES, values))[0][0])
 
@@ -142,6 +144,7 @@ class PostgresNotices(PostgresDeliveries):
         return [FanOut(*row) for row in await self._read(_JOBS, limit)]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
+        """Add a page of a job's notices, and move its cursor to `upto_arrival`. None finishes the job."""
         values = (
             *(job.partition, job.seq, job.after_arrival, upto_arrival),
             *columns([notice_row(notice) for notice in notices], NOTICE_PARAMETERS),
@@ -155,6 +158,7 @@ class PostgresNotices(PostgresDeliveries):
         ]
 
     async def hold(self, partition: int, upto_seq: int) -> int:
+        """Hold the open notices up to fact `upto_seq` for a manual release, and return their number."""
         return int((await self._write(_HOLD, (partition, upto_seq, HELD)))[0][0])
 
     async def release(self, *, send: bool) -> int:

@@ -232,6 +232,7 @@ class PostgresQueries:
         return [decode_registration(snapshot) for (snapshot,) in rows]
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
+        """Return the entries that take part in the event's draw (lottery)."""
         listed: dict[str, Entry] = {}
         self._check_open()
         async with self._postgres.snapshot() as link:
@@ -248,6 +249,7 @@ class PostgresQueries:
         return ahead
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
+        """Map each registration's id to an earlier active registration of the same person and event."""
         keys = [
             (registration.id, registration.event, registration.person, registration.arrival)
             for registration in registrations
@@ -308,6 +310,7 @@ class PostgresQueries:
                         yield table, tuple(row)
 
     async def quarantined(self, partition: int) -> dict[int, str]:
+        """Return the error details, by log offset, of the commands whose processing raised an error."""
         return dict(await self._rows(_QUARANTINED, partition))
 
     def _check_open(self) -> None:
@@ -347,6 +350,7 @@ class PostgresQueries:
         return self._view(rows[0]) if rows else None
 
     def _view(self, row: Sequence[Any]) -> EventView:
+        """Build an event's view from a row of `_VIEW` (1: partition, 12: code uses, from 14: the counts)."""
         event = self._decode_event(row)
         next_offset, keys, capacities, taken, waiting, addons = row[14:20]
         pools, slots_taken = pool_views(event, zip(keys, capacities, taken, strict=True))

@@ -127,6 +127,7 @@ def _session(
         start = InboxPosition(int(client.response("UIDVALIDITY")[1][0] or 0))
         if after is None:
             return InboxPage([], start, False)
+        # A changed UIDVALIDITY means that the server has renumbered its mails, so start over.
         return _page(client, after if after.validity == start.validity else start)
 
 
@@ -141,6 +142,7 @@ def _log_in(client: _Client, account: MailAccount, token: str) -> None:
 
 
 def _page(client: _Client, after: InboxPosition) -> InboxPage:
+    # IMAP expects a date such as 01-Jan-2030.
     since = "-".join(formatdate(time.time() - limits.IMAP_HISTORY_DAYS * 86_400).split()[1:4])
     search_result = client.run_uid_command("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
     # `*` is always the last mail.

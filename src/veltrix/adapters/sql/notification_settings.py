@@ -240,7 +240,7 @@ class SqlNotificationSettings:
         """Append admin actions. Concurrent calls are serialized, so sequence numbers have no gaps."""
 
         async def add(run: Run) -> list[int]:
-            await run("UPDATE outreach.revisions SET revision = revision")
+            await run("UPDATE outreach.revisions SET revision = revision")  # only takes the row lock
             return [await _add_action(run, action) for action in actions]
 
         return await self._tables.transaction(add)

@@ -73,6 +73,7 @@ def load_batch(
 ) -> None:
     """Load a batch's rows, except events, into `loaded` and into the event states that it contains."""
     loaded.slugs.update(_event_ids_by_slug(connection, needs.slugs))
+    # Bloom filters rule out most new commands, so only possible duplicates are looked up.
     commands = key_filters.commands_among(needs.commands)
     loaded.decided.update(first_decisions(connection, commands, key_filters))
     if needs.people:
@@ -116,7 +117,7 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
             continue
         event = event_of(row)
         pools = {key: Pool(capacity, taken) for key, capacity, taken in pools_of(connection, event)}
-        state = EventState(event, pools, row[11], decode_uses(row[12]))
+        state = EventState(event, pools, row[11], decode_uses(row[12]))  # columns next_seat and code_uses
         loaded.events[event_id] = state
         if event.spec.hall is not None:
             state.occupy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))

@@ -159,6 +159,7 @@ class SqliteLog:
     def _flush(self) -> None:
         """Move queued appends into a transaction and commit it."""
         assert self._writer is not None and self._group is None
+        # If a WAL checkpoint is running, the writer calls this method again afterwards.
         self._scheduled = self._writer.call_after_checkpoint(self._flush)
         if self._scheduled:
             return

@@ -93,7 +93,8 @@ _OPEN: Final = frozenset({"pending", "attempting", "unknown"})
 class SqliteNotices(SqliteDeliveries):
     """Inbox, notices and jobs in one file. Use `open` to create one.
 
-    The number of notices in each status is cached, so that frequent queries do not count a million rows.
+    The number of notices in each status is cached, so that frequent queries do not count a million rows. Each
+    write clears `_counts` and restores it after the commit, so a failed commit forces a recount.
     """
 
     @classmethod
@@ -167,6 +168,7 @@ class SqliteNotices(SqliteDeliveries):
             return [FanOut(*row) for row in connection.execute(query, (limit,))]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
+        """Add a page of a job's notices, and move its cursor to `upto_arrival`. None finishes the job."""
         count_changes: StatusDeltas = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
@@ -217,7 +219,7 @@ class SqliteNotices(SqliteDeliveries):
             released, ordered = connection.execute(_COUNT_HELD).fetchone()
             connection.execute(_SEND_HELD if send else _DROP_HELD)
             if released and not send:
-                advance_queues(connection, 0)
+                advance_queues(connection, 0)  # time 0 makes the next notices due immediately
         count_changes = {"unknown": -ordered, "pending": ordered}
         self._count(
             counts, Counter(count_changes if send else {"unknown": -released, "suppressed": released})
@@ -253,9 +255,12 @@ class SqliteNotices(SqliteDeliveries):
                 self._writer.defer(partial(_index_recipient_range, after=last_indexed, upto=upto))
 
     def _is_held(self, notice: Notice, now_ms: int) -> bool:
-        """Return whether a hold covers the notice. Follow-ups that are not due yet are exempt."""
-        origin = fact_partition_of(notice.partition) if self._holds else None
-        if origin is None or notice.seq > self._holds.get(origin, 0):
+        """Return whether a hold covers the notice.
+
+        Follow-ups, such as payment reminders, have a negative partition, and are exempt if not due yet.
+        """
+        fact_partition = fact_partition_of(notice.partition) if self._holds else None
+        if fact_partition is None or notice.seq > self._holds.get(fact_partition, 0):
             return False
         return notice.partition >= 0 or notice.first_due_ms <= now_ms
 

@@ -273,7 +273,7 @@ def _print_sweep(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> No
                 "verdict": "FAIL" if sweep.failed else "PASS",
                 "seeds": sweep.runs,
                 "base": base,
-                "twice": sweep.twice,
+                "twice": sweep.twice,  # the number of seeds that were repeated to check determinism
                 "simulated_s": round(sweep.simulated_s, 1),
                 "seconds": round(took_s, 1),
                 "requests": sweep.requests,

@@ -39,7 +39,7 @@ _LOCAL_ENDPOINT: Final = re.compile(r"localhost|(127|10|192\.168|172\.(1[6-9]|2\
 class Storage(ABC):
     """A destination. Paths are relative to `url`. Methods block, and raise `Unavailable`."""
 
-    level_folder = "ltx/{}"
+    level_folder = "ltx/{}"  # where Litestream stores the files of a compaction level
 
     def __init__(self, url: str, login: dict[str, str | None] | None = None) -> None:
         """Set up the destination. The keys of `login` are names of Litestream settings."""
