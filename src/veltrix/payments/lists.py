@@ -68,6 +68,7 @@ class PaymentListOperations:
         self._queries = queries
         self._vault = vault
         self._people = people
+        # An LRU cache by event id: the journal position read so far, and the rows found up to it.
         self._scanned: dict[str, tuple[RowPosition | None, list[JournalRow]]] = {}
 
     @Operation(
@@ -86,6 +87,7 @@ class PaymentListOperations:
     )
     async def list_payments(self, key: ApiKey, query: Query, event: Event) -> PaymentPage:
         offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
+        # Read the search index from the start, because the offset applies to the merged list.
         page, journal_movements = (
             await self._people.money(event.id, 0, offset + limit),
             await self._only_in_journal(event),
@@ -162,6 +164,7 @@ class PaymentListOperations:
                     row.registration, entry.source, amount_minor, row.at_ms, "",
                     entry.refund or entry.payment, "", (entry.payer,), entry.kind,
                 )  # fmt: skip
+        # A returned refund is listed twice, so add the original outgoing movement.
         sent = [
             replace(
                 item, kind=EntryKind.REFUND, amount_minor=-item.amount_minor, at_ms=sent_ms.get(item.id, 0)

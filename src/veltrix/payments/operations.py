@@ -238,15 +238,15 @@ class ManualPaymentOperations:
     )
     async def record(self, request: HttpRequest, body: PaymentBody) -> JsonResponse[Changed]:
         validate_payment(body)
-        subject = await self._registrations.resolve(request)
-        day = "" if body.day is None else earlier_day(self._clock, subject, body.day)
+        access = await self._registrations.resolve(request)
+        day = "" if body.day is None else earlier_day(self._clock, access, body.day)
         if body.seat:
-            await check_refunded_ticket(self._submitter.gateway, subject, body.seat)
-        command = _command_for(subject.registration, body, day)
-        identity = self._registrations.build_request(request, "POST", "payments", subject)
+            await check_refunded_ticket(self._submitter.gateway, access, body.seat)
+        command = _command_for(access.registration, body, day)
+        identity = self._registrations.build_request(request, "POST", "payments", access)
         if isinstance(command, ReversePayment):
-            command = await self._prepare_reversal(identity, subject, command, body)
-        return await self._registrations.submit(request, identity, subject, command, body)
+            command = await self._prepare_reversal(identity, access, command, body)
+        return await self._registrations.submit(request, identity, access, command, body)
 
     async def _prepare_reversal(
         self,
@@ -257,6 +257,7 @@ class ManualPaymentOperations:
     ) -> ReversePayment:
         """Name the payment in the command, unless this is a retry. Raises `Problem`."""
         cached_event, gateway = access.cached_event, self._submitter.gateway
+        # Compute the command's id and fingerprint, to find the decision of an earlier attempt.
         content = fingerprint_content((identity.route, access.registration.id), body)
         envelope = self._submitter.envelope(identity, cached_event, command, content)
         if await gateway.first_decision(envelope.id, envelope.fingerprint) is not None:
@@ -298,6 +299,7 @@ class ManualPaymentOperations:
         ]
         if len(chosen) > 1 and (body.from_day or body.elsewhere or body.unused):
             raise invalid_body(FieldFault(f"/{chosen[-1]}", "one_decision", {"other": chosen[0]}))
+        # Refuse the request while the event's partition runs rules that are too old for this refund.
         version = rules_for_refund(access.cached_event.event, body.percent)
         await self._submitter.gateway.require_rules(access.cached_event.partition, version)
         command = ReturnMoney(

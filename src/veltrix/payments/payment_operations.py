@@ -99,12 +99,14 @@ class PaymentOperations:
     async def refund(
         self, request: HttpRequest, body: RefundBody, access: RegistrationAccess
     ) -> JsonResponse[PaymentShown]:
+        # Saved with the idempotency key, so that `_read_refunded` can also answer a retry.
         request.result = body.payment
         registration = access.registration
         statement = statement_of(access.cached_event.event, registration)
         line = next((line for line in statement.payments if line.payment.id == body.payment), None)
         if line is None or line.payment.source is MoneySource.PROVIDER:
             return await self._online.refund(request, body)
+        # Refunding a specific payment needs the rules version that introduced the journal.
         await self._gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         if body.seat:
             await check_refunded_ticket(self._gateway, access, body.seat)
@@ -127,6 +129,7 @@ class PaymentOperations:
             seat=body.seat,
         )
         response = await self._registrations.submit_action(request, "refunds", access, command, body)
+        # 202 means that the command was submitted but is not decided yet.
         if response.status == HTTPStatus.ACCEPTED:
             raise Problem("outcome_unknown").retry_after(1)
         return json_response(await self._read_refunded(request))

@@ -115,7 +115,7 @@ class BankAccountData(PersonalDataStore):
         return list(dict.fromkeys(accounts))
 
     async def _of_registrations(self, subject: DataSubject) -> list[KeptBankAccount]:
-        """The accounts as releases up to 0.7.0 store them."""
+        """Return the person's accounts in the per-registration format of releases up to 0.7.0."""
         holders = [
             (registration, holder)
             for presence in subject.presences
@@ -165,6 +165,7 @@ class UnmatchedPaymentData(PersonalDataStore):
             return
         accounts = await self._accounts.find(subject)
         ibans = {account.iban for account in accounts if account.origin is AccountOrigin.PAYMENT} - {""}
+        # `question.by` says what a suggested match was based on.
         clues = ("reference",) if subject.by_link else ("reference", "name")
         for record, payer in await self._questions.with_payers(subject.organizer):
             question = record.value

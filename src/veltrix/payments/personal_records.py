@@ -22,6 +22,7 @@ def bank_records(
 
     Refund files come first, because a returned account is stored with the key of its entry in a file.
     """
+    # Each store's `personal` gives key rotation and audits access to its encrypted fields.
     return [
         RefundFileStore(documents, signer, entropy).personal,
         *RefundAccountStore(documents, vault, signer, entropy).personal,

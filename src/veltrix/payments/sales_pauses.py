@@ -40,6 +40,7 @@ class SalesPauses:
         events = [view.event async for page in pages for view in page]
         for event in possible_events(events, event_id, payment.title):
             if event.status is EventStatus.OPEN:
+                # Record the pause both before and after closing the event, so that it cannot be lost.
                 await self.restores.pause(event, Pause.SALES, restore)
                 cached_event = await self.event_cache.latest(event.id)
                 if not await self.commands.submit_named(cached_event, CloseEvent(), "pause", payment.id):

@@ -23,6 +23,7 @@ def situation_of(view: EventView, people: int) -> Situation:
     spec = view.event.spec
     ticket_types = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
     free, seats = {pool.key: pool.free for pool in view.pools}, 0
+    # Ticket types share pools of seats, so subtract each type's seats to count them only once.
     for ticket in sorted(ticket_types, key=lambda ticket: len(ticket.pools)):
         available = max(0, min((free[pool] for pool in ticket.pools), default=0))
         seats += available

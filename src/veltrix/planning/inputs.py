@@ -129,7 +129,7 @@ class Setup:
     payments_per_s: float = limits.PROVIDER_RATE_USED * limits.PROVIDER_RATE / 2  # 2 requests each
     has_generator: bool = False
     """Whether the load generator (`veltrix load --browsers`) runs on the same cores."""
-    configured_payments_per_s: float = 10.0  # the constant of releases that did not store it
+    configured_payments_per_s: float = 10.0  # the provider's limit; older releases always used 10
     mail_budget: MailBudget = UNLIMITED
     mail_delay_s: float = limits.RUSH_DELAY_S
     database_cores: int = 4
@@ -154,6 +154,7 @@ class Setup:
 
     @property
     def has_notice_process(self) -> bool:
+        """Whether the notification service runs in a process of its own."""
         return self.is_cluster or self.http_processes > 1
 
 

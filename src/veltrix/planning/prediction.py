@@ -34,12 +34,15 @@ from veltrix.planning.results import (
 FASTEST: Final = 0.75
 SLOWEST: Final = 1.4
 _EXTRAPOLATION_MARGIN: Final = 0.05
+"""The additional relative error for a setup that differs from the measured one."""
 _MEMORY_ERROR: Final = 0.2
 _WIDE: Final = SLOWEST - 1 + _EXTRAPOLATION_MARGIN
+"""The relative deviation from the likely time beyond which a range is reported as wide."""
 _RESOLUTION_S: Final = 0.5
 _NOTICEABLE_S: Final = 1.0
 _CHANGES_MAX: Final = 3
 _MIN_GAIN_SHARE: Final = 0.1
+"""The fraction of the wait that a change must save to count as helpful."""
 _MIN_GAIN_S: Final = 2.0
 _MIN_MAIL_GAIN_S: Final = 60.0
 _GIB: Final = 2**30
@@ -143,6 +146,7 @@ def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
         verdict = Verdict.FAILS if all(troubles) else Verdict.CLOSE
     elif any(_turned_away(run, setup) or run.total_wait_s > limits.PLAN_SLOW_S for run in outcomes):
         verdict = Verdict.SLOW
+    # Report the overload of the likely run, else of the slow run, else of the fast run.
     trouble = troubles[1] or troubles[2] or troubles[0]
     return _Runs(fast, likely, slow, Range(min(memory), memory[1], max(memory)), verdict, trouble)
 

@@ -170,4 +170,5 @@ class Prediction:
 
     @property
     def holds(self) -> bool:
+        """Whether the installation handles the on-sale without failures or long waits."""
         return self.verdict is Verdict.HOLDS

@@ -13,6 +13,7 @@ from veltrix.planning.prediction import predict
 from veltrix.planning.results import Prediction
 from veltrix.ports.isolation import Isolation, Limits
 
+# The limits are memory, file size, CPU time and total time.
 _LIMITS: Final = Limits(
     limits.PLAN_TASK_BYTES, limits.PLAN_TASK_BYTES, limits.PLAN_TASK_S, limits.PLAN_TASK_S
 )

@@ -6,6 +6,8 @@ from typing import Protocol
 
 
 class Beacon(Protocol):
+    """A randomness beacon, which publishes a signature for each numbered round through relay servers."""
+
     async def signature(self, round_number: int) -> str:
         """Return the verified signature of exactly this round, in lower-case hex. A round has only one.
 

@@ -14,6 +14,7 @@ class BrokerFigures(NamedTuple):
 
     up: bool | None
     rtt_s: float
+    """The round-trip time of requests to the broker."""
     rtt_max_s: float
     errors: int
     timeouts: int

@@ -24,6 +24,7 @@ class Request:
     state: str
     nonce: str
     verifier: str
+    """The PKCE code verifier (RFC 7636)."""
 
 
 class IdentityProvider(Protocol):

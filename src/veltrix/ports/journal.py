@@ -20,7 +20,7 @@ class RowPosition(NamedTuple):
     at_ms: int
     partition: int
     seq: int
-    index: int  # type: ignore[assignment] # nobody searches this tuple
+    index: int  # type: ignore[assignment] # shadows `tuple.index`, which is not used
 
 
 class CashPosition(NamedTuple):
@@ -44,6 +44,7 @@ class JournalRow:
     at_ms: int
     row: Charge | Entry
     device: str = ""
+    """The id of the check-in device that took the money at the door, if any."""
 
     @property
     def position(self) -> RowPosition:

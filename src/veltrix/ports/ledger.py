@@ -111,10 +111,13 @@ class Loaded:
 
     events: dict[str, EventState | None] = field(default_factory=dict)
     slugs: dict[tuple[str, str], str | None] = field(default_factory=dict)
+    """The event id for each (organizer, slug)."""
     decided: dict[str, Decision] = field(default_factory=dict)
+    """The earlier decisions by command id, which reveal repeated commands."""
     registrations: dict[str, Registration | None] = field(default_factory=dict)
     people: dict[tuple[str, str], Person] = field(default_factory=dict)
     seat_owners: dict[tuple[str, int], str | None] = field(default_factory=dict)
+    """The registration id for each (event id, ticket number)."""
 
     def fill_events(self) -> None:
         """Copy registrations, people and ticket owners into their events' states, where `decide` reads

@@ -89,7 +89,7 @@ class Log(Protocol):
         ...
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """(first offset, next offset to write) of a partition."""
+        """Return a partition's first offset, and the next offset to be written."""
         ...
 
     async def close(self) -> None:

@@ -63,6 +63,7 @@ def all_registrations(queries: Queries, wanted: Filter) -> AsyncIterator[Registr
 def history_of(
     queries: Queries, event: str, person: str
 ) -> AsyncIterator[tuple[Decision, NumberedFact | None]]:
+    # Page through the person's decisions by log offset; -1 precedes the first.
     return rows_of(read_pages(partial(queries.history, event, person), -1, lambda row: row[0].offset))
 
 

@@ -21,6 +21,7 @@ class RateLimit:
 
     total: int = limits.PROVIDER_RATE
     endpoint: int = limits.PROVIDER_RATE
+    """The limit for each single API endpoint; `total` applies to all together."""
 
     @property
     def buyers_per_s(self) -> float:
@@ -153,6 +154,7 @@ class Opening:
     success_url: str
     cancel_url: str
     notice_url: str
+    """The URL to which the provider sends its webhooks."""
     closes_ms: int
     """When the checkout should expire."""
     only_method: str = ""

@@ -32,6 +32,7 @@ class Pending(StrEnum):
     CANCELLED_DAY = "cancelled_day"
 
     def applies(self, event: Event, registration: Registration) -> bool:
+        """Return whether the registration has this kind of open issue."""
         if self is Pending.SLOT:
             return registration.status is RegistrationStatus.CONFIRMED and any(
                 ticket.price_minor or ticket.arranged
@@ -43,6 +44,7 @@ class Pending(StrEnum):
         if self is Pending.TRANSFER:
             return registration.overdue_since_ms is not None
         if self is Pending.SHORTFALL:
+            # The hold is overdue, and no unmatched transfer (`questions`) awaits review.
             payment = registration.payment
             return bool(
                 registration.hold_deadline_ms and payment and payment.overdue and not payment.questions

@@ -66,6 +66,7 @@ class EventView:
 
     @property
     def counters(self) -> Counters:
+        """The event's other counters, which are stored in `code_uses` too."""
         return Counters(self.code_uses)
 
 
@@ -208,5 +209,8 @@ class Queries(Protocol):
         ...
 
     async def barrier(self) -> None:
-        """Return when the following reads are linearizable. An isolated old primary cannot pass this."""
+        """Wait until the following reads are sure to see all committed writes (are linearizable).
+
+        This does not succeed on a former primary database that is cut off from the cluster.
+        """
         ...

@@ -28,15 +28,22 @@ class Ports:
     """The ports that registration needs."""
 
     log: Log
+    """The durable log to which commands are appended."""
     queries: Queries
+    """Read access to the ledger, the main database."""
     vault: Vault
+    """The store of the keys that encrypt personal data."""
     feed: Feed
+    """The stream of committed state changes."""
     replies: Replies
+    """The channel on which the outcomes of commands reach the waiting requests."""
     access: Access
+    """The store of API keys."""
     clock: Clock
     entropy: Entropy
     documents: Documents
     journal: JournalStore
+    """The accounting journal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +53,7 @@ class NotificationPorts:
     notification_settings: NotificationSettingsStore
     deliveries: Deliveries
     destinations: Destinations
+    """The validator of webhook URLs."""
     secret_key: bytes
     """The 32-byte key that encrypts secrets and mails for the notification service."""
     previews: Previews

@@ -22,5 +22,5 @@ class Entropy(Protocol):
     """Random bytes: unpredictable in production, seeded in a simulation."""
 
     def token(self, size: int) -> bytes:
-        """`size` random bytes."""
+        """Return `size` random bytes."""
         ...

@@ -33,6 +33,7 @@ class PrintLayouts:
             "with_ticket": design.ticket,
             "with_addons": design.addons,
             "sheet": sheet._asdict(),
+            # The number of labels to leave blank on the first sheet.
             "skip": 0,
             "logo": await self._load_logo(event) if design.logo else None,
         }
@@ -88,5 +89,6 @@ class PrintLayouts:
 def _format_date_range(spec: EventSpec, language: str) -> str:
     """Format the event's first and last day."""
     zone = ZoneInfo(spec.time_zone)
+    # Subtract 1 ms, so that an event that ends at midnight does not include the next day.
     days = [datetime.fromtimestamp(ms / 1000, zone).date() for ms in (spec.starts_ms(), spec.ends_ms() - 1)]
     return " – ".join(dict.fromkeys(format_day(day, language) for day in days))

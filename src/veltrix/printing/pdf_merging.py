@@ -43,6 +43,7 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     start = _STARTXREF.search(pdf)
     table = None if start is None else _XREF_TABLE.match(pdf, int(start[1]))
     assert start is not None and table is not None, "Typst writes a plain table of objects"
+    # Each table entry begins with the object's offset, in 10 digits.
     entries = [
         pdf[position : position + 10]
         for position in range(table.end(), table.end() + int(table[1]) * _ENTRY_BYTES, _ENTRY_BYTES)

@@ -77,6 +77,7 @@ class PrintPreviewOperations:
             request.language,
         )
         kind = body.kind
+        # Calls `_badges`, `_certificates` or `_lists`.
         data = await getattr(self, f"_{kind.value}")(cached_event, body.design, language)
         template = "attendance" if kind is PrintKind.LISTS else kind.value
         dpi = _BADGE_DPI if kind is PrintKind.BADGES else _PAGE_DPI

@@ -77,11 +77,13 @@ class AttendeePrintData:
         ids = await select_registration_ids(self._people, signer, event, selection)
         tickets: list[dict[str, Any]] = []
         pages = read_registrations(self._queries, event.id, ids)
+        # "seat" selects one row per ticket.
         async for rows in self._rows.build_pages(cached_event, pages, "seat"):
             ticket_rows = [row for row in rows if isinstance(row, SeatRow)]
             tickets += printed_tickets(ticket_rows, event, fields, language)
             if len(tickets) > limits.PRINTED_MAX:
                 raise invalid_query("category", "many_printed", most=limits.PRINTED_MAX)
+            # Pause while the server is busy with registrations.
             await throttle()
         return sorted(tickets, key=lambda ticket: last_name_sort_key(ticket["name"]))
 

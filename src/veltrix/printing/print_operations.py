@@ -96,6 +96,7 @@ class PrintOperations:
     )
     async def badges(self, request: HttpRequest, query: Query) -> Sendable:
         skip = query.get("skip", "0")
+        # Only nine digits are converted here, to bound the cost of a very long value.
         if not (skip.isascii() and skip.isdigit() and int(skip[:9]) <= limits.LABELS_SKIPPED_MAX):
             raise invalid_query("skip", "wrong_value", expected=f"0 … {limits.LABELS_SKIPPED_MAX}")
         cached_event = await load_own_event(self._event_cache, request)
@@ -211,6 +212,7 @@ class PrintOperations:
                 del people[0]["code"]
         data = await self._layouts.badges(cached_event.event, design, sheet, language)
         per_sheet = sheet.columns * sheet.rows
+        # Round the number of badges per part up to whole sheets.
         part_size = -(-limits.BADGES_TOGETHER // per_sheet) * per_sheet
         data["skip"] = skip % per_sheet
         return await self._render_response(request, cached_event, "badges", people, data, part_size, throttle)

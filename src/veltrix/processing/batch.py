@@ -113,8 +113,8 @@ def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Colle
                 needs.commands.add(entry.decoded.id)
         elif isinstance(entry.decoded, Envelope):
             collect_needs(entry.decoded, needs)
-    may_change = entries[0].decoded.event if entries and isinstance(entries[0].decoded, Envelope) else ""
-    unlimited: set[str] = set()
+    first_event_id = entries[0].decoded.event if entries and isinstance(entries[0].decoded, Envelope) else ""
+    events_without_person_limit: set[str] = set()
     for event_id in needs.events & state.events.keys():
         event = state.events[event_id]
         if event is not None:
@@ -122,10 +122,10 @@ def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Colle
                 event.registrations
             )  # includes the waitlist: too long to iterate for every batch
             needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
-            if event_id != may_change and not event.event.spec.limits_people:
-                unlimited.add(event_id)
+            if event_id != first_event_id and not event.event.spec.limits_people:
+                events_without_person_limit.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}
-    needs.people = {key for key in needs.people if key[0] not in unlimited}
+    needs.people = {key for key in needs.people if key[0] not in events_without_person_limit}
     return needs
 
 
@@ -198,6 +198,7 @@ def decide_batch(
         if record.reply_to:
             own_fact = None if decision.own_seq is None else facts[decision.own_seq - next_seq]
             replies.setdefault(record.reply_to, []).append(Reply(decision, own_fact))
+        # `more` means that the command left work for a follow-up command.
         if judgement.more:
             continuations[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
         elif continuations and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
@@ -252,6 +253,7 @@ def forget_touched(state: PartitionState, most_events: int) -> None:
         if event is None:
             state.events.pop(event_id, None)
             continue
+        # `whole` means that all of the event's data is in memory.
         event.whole = False
         event.people.clear()
         event.seat_owners.clear()
@@ -339,6 +341,7 @@ def _collect_changed_rows(changes: Changes, changed: dict[str, EventState]) -> N
     for event_id, event in changed.items():
         changes.events.append(EventRow(event.event, event.next_seat, dict(event.code_uses)))
         for key, pool in event.pools.items():
+            # A pool is a shared capacity. The pools of time slots are written only if they changed.
             if pool.written != (pool.capacity, pool.taken) or not is_slot_key(key):
                 pool.written = pool.capacity, pool.taken
                 changes.pools.append(PoolRow(event_id, key, pool.capacity, pool.taken))

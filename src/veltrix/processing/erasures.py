@@ -34,6 +34,7 @@ async def erased_keys(
 async def all_erasures(ledger: Ledger, partitions: Iterable[int]) -> AsyncIterator[tuple[int, str, str]]:
     """Yield the offset, event and person of each erasure, in the order of its partition."""
     for partition in partitions:
+        # Page by offset, starting before the first record (-1).
         pages = read_pages(partial(ledger.erasures, partition), -1, lambda erasure: erasure[0])
         async for erasure in rows_of(pages):
             yield erasure
@@ -71,6 +72,7 @@ async def _published_offset(ledger: Ledger, partition: int) -> int:
     head = await ledger.head(partition)
     if head is None:
         return 0
+    # Read the first unpublished fact; `relayed_seq` is the last published one.
     following = await ledger.facts(partition, head.relayed_seq, 1)
     return following[0].offset if following else head.next_offset
 

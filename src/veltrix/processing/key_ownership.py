@@ -25,11 +25,13 @@ from veltrix.ports.ledger import Ledger
 
 def registered_offset(registration: Registration) -> int:
     """Return the log offset at which a registration was made. Earlier erasures do not apply to it."""
+    # An arrival number is (log generation, offset). Use the original, as a draw assigns a new one.
     return split_arrival(registration.undrawn_arrival)[1]
 
 
 async def abandoned_keys(ledger: Ledger, partition: int, unaccepted: Sequence[Decision]) -> list[str]:
     """Return the ids of the keys that these unaccepted commands name and that no stored registration uses."""
+    # A decision's `subject` is the id of the object that its command concerned.
     registration_ids = {decision.subject for decision in unaccepted if is_id(REGISTRATION, decision.subject)}
     stored = (await ledger.load(partition, Needs(registrations=registration_ids))).registrations.values()
     in_use = {

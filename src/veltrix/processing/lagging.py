@@ -24,13 +24,13 @@ class LagMetrics(Protocol):
     """The metrics of an owned partition."""
 
     def progress(self, partition: int, next_offset: int, log_end: int) -> None:
-        """The next offset to be decided, and the end of the log."""
+        """Report the next offset to be decided, and the end of the log."""
 
     def oldest_undecided(self, partition: int, seconds: float) -> None:
-        """How long the oldest undecided command has waited."""
+        """Report how long the oldest undecided command has waited."""
 
     def unpublished(self, partition: int, facts: int) -> None:
-        """How many committed facts are not published yet."""
+        """Report how many committed facts are not published yet."""
 
 
 @dataclass(slots=True)
@@ -78,6 +78,7 @@ class LagWatch:
             _, owned.end_offset = await self.log.bounds(partition)
         if partition not in self._owned or owned.next_offset < 0 or owned.end_offset < 0:
             return
+        # `Lag` estimates the age of the oldest undecided command from these samples.
         oldest_s = owned.lag.seen(self.clock.monotonic_s(), owned.next_offset, owned.end_offset)
         self.metrics.progress(partition, owned.next_offset, owned.end_offset)
         self.metrics.oldest_undecided(partition, oldest_s)

@@ -48,6 +48,7 @@ def _needs_of_transfers(state: PartitionState, payments: Sequence[Envelope]) -> 
         for registration_id, recipient in passed_on_from(event, registration):
             if recipient is None:
                 needs.registrations.add(registration_id)
+            # `whole` means that all of the event's data is already in memory.
             elif not event.whole and recipient.person not in event.people:
                 needs.people.add((envelope.event, recipient.person))
     return needs

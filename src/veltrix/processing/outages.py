@@ -45,6 +45,7 @@ class LastOutage:
         """Return whether `due` is a hold that expired during or close to the outage and has not been
         extended yet.
         """
+        # Due work other than a hold's expiry has the `hold_number` 0.
         return (
             due.hold_number > 0
             and self._ended_ms - self._began_ms >= limits.OUTAGE_MIN_MS

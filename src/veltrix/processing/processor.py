@@ -82,12 +82,14 @@ class Processor:
     metrics: ProcessorMetrics
     batch_max: int = limits.READ_BATCH_MAX
     granted_s: float | None = None
+    """The monotonic time at which the partition was granted, for the takeover metric."""
     tracer: Tracer = OFF
     state: PartitionState | None = None
     stopping: bool = False
     announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
     """The term and offset at which each (partition, message) was last logged, to avoid repeats."""
     turns: Turns = field(default_factory=Turns)
+    """The lock with which the partitions of this process take turns on small batches."""
     _reading: asyncio.Task[None] | None = None
     _unknown_at: int = -1
     """The offset of the last commit whose outcome was unknown, or -1."""
@@ -110,10 +112,12 @@ class Processor:
                 await self._handle(records)
             elif records:
                 async with self.turns.take() as has_waited:
+                    # More records may have arrived during the wait, so read again.
                     await self._handle((await self._read() or records) if has_waited else records)
 
     async def _read(self) -> Sequence[LogRecord]:
         """Read the next records. Return an empty sequence on timeout or when stopping."""
+        # `buggify` injects rare behaviour in simulations, and is false in production.
         max_records = 1 if buggify("processor.short_batch") else self.batch_max
         offset = self._state().next_offset
         self._reading = task = asyncio.current_task()
@@ -197,6 +201,7 @@ class Processor:
     async def _check_log(self, head: Head) -> None:
         low, high = await self.log.bounds(self.partition)
         if not low <= head.next_offset <= high:
+            # `sometimes` marks a branch that simulations should reach.
             sometimes("processor.log_behind")
             error_type = LogBehind if head.next_offset > high else Mismatch
             raise error_type(
@@ -261,6 +266,7 @@ class Processor:
                     size=len(entries),
                     error=str(rejected),
                 )
+            # The ledger does not say which record it rejected, so bisect the batch.
             await self._isolate(entries, 0 if len(entries) == 1 else len(entries) // 2)
 
     def _should_log(self, message: str, offset: int) -> bool:

@@ -75,9 +75,11 @@ class Relay:
     _published_offset: int = 0
     _buffer: deque[NumberedFact] = field(default_factory=deque)
     _appended_ms: list[int] = field(default_factory=list)
+    """When the unpublished commands were appended to the log, for the latency metric."""
     _times: list[tuple[int, int]] = field(default_factory=list)
     """The (sequence number, publication time in ms) pairs that are not saved yet."""
     _outdated: list[Decision] = field(default_factory=list)
+    """The decisions refused with a version conflict whose keys are yet to be destroyed."""
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
 
@@ -94,6 +96,7 @@ class Relay:
 
         Beyond the buffer's limit, they are later read from the ledger instead.
         """
+        # `buggify` injects rare behaviour in simulations, and is false in production.
         capacity = 0 if buggify("relay.tiny_buffer") else limits.RELAY_BUFFER_MAX
         if len(self._buffer) + len(facts) <= capacity:
             self._buffer.extend(facts)
@@ -221,6 +224,7 @@ class Relay:
             return facts
         if self._published_seq >= self._committed_seq:
             return []
+        # `sometimes` marks a branch that simulations should reach.
         sometimes("relay.from_ledger")
         page = 1 if buggify("relay.tiny_page") else limits.RELAY_PAGE
         # Later facts may belong to a commit without acknowledgement, which a failover would lose.

@@ -94,6 +94,7 @@ class ProcessingService:
     _interrupted: set[int] = field(default_factory=set)
     """The partitions for which an interruption has been logged as a warning."""
     _announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
+    """The state of `Processor.announced`, which suppresses repeated log lines across restarts."""
     _problems: dict[int, str] = field(default_factory=dict)
     """The error message of each partition's latest interruption."""
     _reported: dict[int, type[Exception]] = field(default_factory=dict)
@@ -217,6 +218,7 @@ class ProcessingService:
                 if grant is not None and not self._stopping.is_set():
                     await self._decide_while_granted(partition, grant)
             except Fenced as error:
+                # `sometimes` marks a branch that simulations should reach.
                 sometimes("processing.fenced")
                 self.metrics.fenced(partition)
                 self._problems.pop(partition, None)

@@ -31,6 +31,7 @@ def trace_batch(
     ]
     if not traced:
         return
+    # Create the batch's trace context first, so that the commands' spans can link to it.
     batch = tracer.begin()
     command_spans = []
     for parent, decision in traced:

@@ -41,6 +41,7 @@ class StandstillWatch:
     ledger: Ledger
     clock: Clock
     changed: Callable[[], None]
+    """The callback that runs whenever `stuck` changes."""
     stuck: dict[int, str] = field(default_factory=dict)
     _failing: dict[int, _FailureState] = field(default_factory=dict)
 

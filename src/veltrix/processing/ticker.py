@@ -119,6 +119,7 @@ class Ticker:
         while True:
             await asyncio.sleep(2 * self.interval_s)
             with suppress(PortError), self._outage.watching():
+                # Any read shows whether the ledger is available.
                 await self.ledger.head(0)
 
     async def _tick_while(self, grant: Grant) -> None:
@@ -140,6 +141,7 @@ class Ticker:
             except Exception:  # a bug; holds must still expire in other partitions
                 self.metrics.tick_failed("raised")
                 _log.exception("ticking_failed")
+            # `buggify` injects rare behaviour in simulations, and is false in production.
             await asyncio.sleep(limits.BACKOFF_MIN_S if buggify("ticker.early") else self.interval_s)
 
     async def tick(self) -> int:
@@ -169,6 +171,7 @@ class Ticker:
 
     async def _find_due(self, partition: int, now_ms: int) -> list[Due]:
         rules = self._rules.get(partition, 0)
+        # Ask only for the kinds of work that the partition's rules version supports.
         due_items = await self.ledger.due(
             partition,
             now_ms,
@@ -192,7 +195,8 @@ class Ticker:
 
     async def _adopt(self, partition: int, newest: int, now_ms: int) -> None:
         """Append a command that upgrades a partition to these rules, unless it already uses them."""
-        # A process that did not know the rules may have set an earlier command aside.
+        # If `newest` has dropped, an older process may have quarantined the last upgrade command. Forget that
+        # request, so that it is sent again later.
         self._adopting[partition] = min(self._adopting.get(partition, 1), newest)
         if self._rules.get(partition, 0) >= newest:
             return
@@ -201,6 +205,7 @@ class Ticker:
         if rules >= newest or self._adopting[partition] >= newest:
             return
         name = f"{partition}/{newest}/{now_ms // 1000}"
+        # The command concerns the whole partition, so its organizer and event are empty.
         identity = command_id(["", "adopt", "", "system", name])
         envelope = Envelope(identity, "", "", AdoptRules(newest), Actor.SYSTEM, now_ms, "")
         await self.log.append(partition, Record(encode_command(envelope)))

@@ -40,6 +40,7 @@ class _CorrectionState:
     next_s: float = 0.0
     """The monotonic time of the next check."""
     next_offset: int = -1
+    """The partition's next undecided offset at the last check, or -1."""
     asked_offset: int = -1
     """The offset of the last appended correction command, or -1."""
     asked_ms: int | None = None
@@ -140,6 +141,7 @@ class TimeCorrection:
         moved = 0 <= state.next_offset < head.next_offset
         if not moved or head.log_time_ms >= self.clock.now_ms() - limits.TIME_BACK_MIN_MS:
             return False
+        # Compare the sender's and the log's timestamps of the last decided record, read without waiting.
         for record in await self.log.read(head.partition, head.next_offset - 1, 1, 0):
             try:
                 stamp_ms = decode_command(record.value).stamp_ms
@@ -162,6 +164,7 @@ class TimeCorrection:
 
     async def _append(self, partition: int, now_ms: int) -> Appended:
         body = CorrectTime(await self.ledger.now_ms())
+        # The command concerns the whole partition, so its organizer and event are empty.
         identity = command_id(["", "correct", "", "system", f"{partition}/{now_ms}"])
         envelope = Envelope(identity, "", "", body, Actor.SYSTEM, now_ms, "")
         appended = await self.log.append(partition, Record(encode_command(envelope)))

@@ -180,6 +180,7 @@ class AnswerFileStore:
             commands = sorted({*stored.commands, command})
             return msgspec.structs.replace(stored, commands=commands, wanted_ms=self._ports.clock.now_ms())
 
+        # Applying `add` to the previous record shows whether the update was accepted.
         return add(await self.review_soon(organizer, file, add)) is not None
 
     async def review_soon(
@@ -207,6 +208,7 @@ class AnswerFileStore:
         if not await self.records.change(record, msgspec.structs.replace(record.value, is_deleted=True)):
             return
         organizer = record.document.organizer
+        # Delete the content parts, which are stored with `about` set to the file's id.
         had_content = await self._ports.documents.forget(organizer, record.id)
 
         def release(usage: _Usage | None) -> _Usage | None:

@@ -67,6 +67,7 @@ _UNAUDITED_OPERATIONS: Final = (
 """Operations that change nothing for others, or that add their own entries. Drafts are saved while the user
 types."""
 _HEAD_BYTES: Final = 2_000
+"""How much of the start of a response body is searched for ids; `_TAIL_BYTES` is for its end."""
 _TAIL_BYTES: Final = 300
 _ID: Final = re.compile(rb'"(?:id|registration)":"([a-z]{2,4}_[0-9a-f]{32})"')
 _EVENT: Final = re.compile(rb'"event":"(evt_[0-9a-f]{32})"')
@@ -112,6 +113,7 @@ class AuditLog:
         self._pending: deque[_PendingChange] = deque()
         self._wake = asyncio.Event()
         self._numbers = count()
+        # A random suffix that keeps the record ids of different processes apart. `flush` sets it.
         self._process = ""
         self._lost = 0
 

@@ -25,6 +25,7 @@ _ORGANIZER = "organizer"
 
 
 INVOICE_DETAILS: Final = "invoice_details"
+"""The record kind of the seller's name and address, as printed on invoices."""
 INVOICE_DETAILS_ID: Final = "details"
 
 

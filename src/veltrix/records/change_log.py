@@ -26,6 +26,7 @@ class RecordChangeLog:
         organizer = change.data.organizer
         while True:  # each conflict means that another writer has finished
             last_ms, number = await self.last(organizer)
+            # Records are indexed by the change's id (`about`), so this finds a duplicate.
             if await self._records.latest(organizer, [change.id]):
                 return
             at_ms = max(last_ms, self._clock.now_ms())

@@ -118,6 +118,7 @@ class IdempotencyKeys:
             if not (request.method == "DELETE" and is_gone and record.value.interrupted):
                 is_refused = problem.status < HTTPStatus.INTERNAL_SERVER_ERROR
                 raise
+            # The lowest documented status is the operation's success status.
             outcome.status = min(operation.answers)  # the interrupted attempt has deleted it
             return await self._replay(operation, request, outcome)
         else:
@@ -176,6 +177,7 @@ class IdempotencyKeys:
         """Return the body for fingerprinting, without consuming it. JSON is canonicalized."""
         if not operation.body:
             return b""
+        # A body without a schema type is a file upload.
         if operation.body[0].type is None:
             max_bytes = operation.upload_max_bytes or self._upload_max_bytes
             return await request.peek_body(max_bytes, limits.UPLOAD_TIMEOUT_S)

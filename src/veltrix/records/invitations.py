@@ -137,6 +137,7 @@ class InvitationStore:
         until `add` returns.
         """
         last = await self.last_number(event.organizer, event.id)
+        # `-last` modulo the block size is the room left in the last block.
         return last + 1 if count <= -last % _SIZE else first_of_next_block(last)
 
     async def add(self, event: Event, first: int, invitations: Sequence[Invitation], message: str) -> None:

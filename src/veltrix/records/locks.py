@@ -39,6 +39,7 @@ class Locks:
     """Exclusive locks by organizer and name."""
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy, clock: Clock) -> None:
+        # "turn" is the name for a lock in stored records and log keys.
         self._records = RecordStore(documents, signer, entropy, "turn", bytes)
         self._clock = clock
         self._local_locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
@@ -95,6 +96,7 @@ class Locks:
                 renewed = await self._records.change(record, b"", expires_ms=now_ms + lease_ms)
             except PortError as error:
                 _log.warning("turn_not_renewed", turn=record.id, error=str(error))
+                # Give the lock up once less than half of the lease is left.
                 lock.lost = released.is_set() or now_ms + _LEASE_MS // 2 >= record.document.expires_ms
                 continue
             if released.is_set():

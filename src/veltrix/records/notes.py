@@ -102,6 +102,7 @@ class NoteStore:
 
         A result is None after a concurrent change, and has `erased` set if the person was erased.
         """
+        # `box` is the registration's encrypted personal data.
         keys = await self._vault.keys(list({registration.box.key_id for registration, _, _ in changes}))
         results: list[NoteChange | None] = []
         records = []

@@ -200,6 +200,7 @@ class RefundAccountStore:
         """Return (time, account) for each account entered for the registration's holders, except erased
         holders.
         """
+        # `box` is a holder's encrypted personal data. Erasure destroys its key.
         key_ids = {former.order: former.box.key_id for former in registration.former_holders or ()}
         key_ids[order_of(registration)] = registration.box.key_id
         keys = await self._vault.keys(list(key_ids.values()))
@@ -322,6 +323,10 @@ class RefundAccountStore:
 
 
 def _belongs_to(account: EncryptedAccount, registration: Registration, holder: int) -> bool:
+    """Return whether a legacy account belongs to the person with this holder version.
+
+    An address correction also raises the version. It invalidates an entered account, but not a paying one.
+    """
     if account.entered:
         return account.holder == holder
     return registration.held_since(account.holder) == registration.held_since(holder)

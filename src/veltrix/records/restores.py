@@ -19,6 +19,7 @@ from veltrix.ports.queries import Queries
 
 _KEY: Final = ("*", "restore", "last")  # no organizer has this name
 _STATEMENT: Final = "restore_statement"
+"""The document kind that marks a bank statement as imported since the restore."""
 _ANNOUNCEMENT: Final = ("restore", "announced")
 ALL_EVENTS: Final = "all"
 
@@ -76,6 +77,7 @@ class RestoreStore:
         return False
 
     async def announce(self, organizer: str, restore: Restore) -> None:
+        """Mark the restore as awaiting the organizer's acknowledgement."""
         await self._documents.add([Document(organizer, *_ANNOUNCEMENT, b"", restore.restored_ms)])
 
     async def is_announced(self, organizer: str) -> bool:

@@ -50,6 +50,7 @@ class RecordStore(Generic[T]):
         self._entropy = entropy
         self._kind = kind
         self._type = type_
+        # Derive the key from the deployment's secret. `person` is BLAKE2's domain separator.
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-records").digest()
 
     def new(

@@ -25,6 +25,7 @@ class WithheldMailStore:
         self._records = RecordStore(documents, signer, entropy, "withheld-receipt", list[str])
         self._combined = RecordStore(documents, signer, entropy, "combined-mail", tuple[str, str])
         self._lifted_until = RecordStore(documents, signer, entropy, "lifted-mail-limit", int)
+        # Derive the key from the deployment's secret. `person` is BLAKE2's domain separator.
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-mailbox").digest()
 
     def mailbox(self, email: str) -> str:

@@ -155,7 +155,7 @@ class ReleaseBody(msgspec.Struct, forbid_unknown_fields=True):
 
 @dataclass(slots=True)
 class RegistrationAccess:
-    """The registration that a request is about, its cached event (`entry`), and the caller's access rights.
+    """The registration that a request is about, its cached event, and the caller's access rights.
 
     `link` and `holder` (the link's holder version) are None for organizers. `seat` is set if the link covers
     only one ticket. `location` is the URL to poll if the decision would reveal more than the caller may see.
@@ -412,6 +412,7 @@ class RegistrationOperations:
     ) -> JsonResponse[Changed]:
         if access.link is not None:
             check_access_code(access, body.category)
+        # The origin identifies the buyer's network and mailbox, for the limit on unpaid tickets.
         origin = await self._submitter.origins.for_move(request, access.cached_event, access.registration)
         command = Move(access.registration.id, body.seat, body.category, origin, body.slot, body.together)
         return await self.submit_action(request, "move", access, command, body)
@@ -489,8 +490,9 @@ class RegistrationOperations:
             move_answers_to_ticket(person, event.spec.form)
         command_id = self._submitter.command_id(request, access.cached_event)
         form_version = event.spec.form.version
+        # Take a new encryption key from the pool of pre-created keys.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        box = encrypt_person(
+        encrypted_contact = encrypt_person(
             person,
             key,
             self._submitter.random_bytes.token(NONCE_BYTES),
@@ -501,7 +503,9 @@ class RegistrationOperations:
         )
         person_hash = access.cached_event.hashes.person(canonical_email(contact.email) or "")
         is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
-        return Transfer(registration.id, person_hash, box, body.seat, invoiced=is_invoiced or UNSET)
+        return Transfer(
+            registration.id, person_hash, encrypted_contact, body.seat, invoiced=is_invoiced or UNSET
+        )
 
     async def transfer_splits_off(self, registration: Registration, seat: int, partition: int) -> bool:
         """Return whether a ticket transferred from this registration becomes a registration of its own."""
@@ -660,9 +664,9 @@ class RegistrationOperations:
     async def resolve_for_page(self, request: HttpRequest) -> RegistrationAccess:
         """Resolve the link in the path of a web page, and limit the page to the event's languages. Raises
         `Problem`."""
-        subject = await self._resolve_authorized(request, request.params["link"])
-        request.use_event_languages(subject.cached_event.event.spec)
-        return subject
+        access = await self._resolve_authorized(request, request.params["link"])
+        request.use_event_languages(access.cached_event.event.spec)
+        return access
 
     async def _resolve_ticket_link(self, text: str) -> RegistrationAccess:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
@@ -772,6 +776,7 @@ class RegistrationOperations:
         access.add_preconditions(envelope)
         await self._check_if_match(request, access, envelope)
         await self._submitter.mail_limit.check_change(envelope, access.cached_event.event, registration)
+        # Schedule a refund check in advance, in case the command makes money refundable.
         await self._submitter.announcer.announce(envelope.organizer, registration, command)
         response = await self._submitter.submit(
             request, identity, envelope, access.cached_event.partition, access.location

@@ -77,6 +77,7 @@ class ApplicationOperations:
         registration = access.registration
         command = Approve(registration.id)
         if registration.status is RegistrationStatus.DECLINED:
+            # Erased data decrypts to None.
             if None in await decrypt_payloads(self._vault, registration.event, [registration.box]):
                 raise Problem("person_erased")
             command = Approve(registration.id, registration.person)
@@ -112,6 +113,7 @@ class ApplicationOperations:
         if person is None:
             return None
         person.decline_note = note
+        # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         command_id = self._submitter.command_id(identity, access.cached_event)

@@ -43,6 +43,7 @@ class AttendanceOperations:
     )
     async def list_attendance(self, query: Query, event: Event) -> AttendancePage:
         limit = page_size(query)
+        # The cursor is the arrival (sequence) number of the last listed registration; -1 precedes all.
         after = parse_cursor(query, "attendance", event.id, int)
         registrations = await self._queries.registrations(
             Filter(event.id, _LISTED), -1 if after is None else after, limit + 1

@@ -31,6 +31,7 @@ EmailMatcher = Callable[[str | None], bool]
 
 def email_matcher(email: str) -> EmailMatcher:
     """Return a predicate that accepts this address in any spelling."""
+    # The first form is the canonical spelling. An address without any form matches nothing.
     canonical = stored_email_forms(email)[:1]
 
     def matches(other: str | None) -> bool:
@@ -54,6 +55,7 @@ def ticket_numbers_of_person(
             if ticket.addon.ticket in numbers:
                 numbers.append(ticket.number)
             continue
+        # `decrypted.seats` has the holders whose data is encrypted separately; None if erased.
         if ticket.number in decrypted.seats:
             holder = decrypted.seats[ticket.number]
             email = None if holder is None else holder.email

@@ -72,6 +72,7 @@ class BounceAwarePeopleSearch:
         failed += await self._late_bounces(event)
         recipients: dict[str, set[str]] = {}
         for delivery in failed:
+            # Skip webhooks, which are in the same store as mails.
             if not delivery.notice.to_endpoint:
                 recipients.setdefault(delivery.notice.registration, set()).add(delivery.notice.recipient)
         view = await self._queries.event(event) if recipients else None
@@ -99,6 +100,7 @@ class BounceAwarePeopleSearch:
             page = await self._ports.notification_settings.suppressions(
                 view.event.organizer, cursor, limits.PAGE_MAX_ROWS
             )
+            # `reported[1]` is the id of the mail that bounced, or empty.
             notice_ids += [
                 suppression.reported[1] for suppression in page if suppression.reason is Reason.BOUNCE
             ]

@@ -204,6 +204,7 @@ class CorrectionOperations:
     ) -> JsonResponse[Changed]:
         """Apply the changes to the decrypted data, and encrypt it again."""
         request_identity = self._registrations.build_request(request, "PATCH", "", access)
+        # A body with an `id` is a whole registration that the client read, edited and sent back.
         changes = (
             _differences(body, (await self._registrations.view(access)).registration) if body.id else body
         )
@@ -270,6 +271,7 @@ class CorrectionOperations:
         occurrence = BookedOccurrence(access.registration, access.cached_event.event)
         in_any_status = request.actor is Actor.ORGANIZER and not occurrence.is_active
         person.listed = occurrence.is_event_cancelled  # mail the new link without a confirmation
+        # An entry in a ticket draw also stores a keyed hash of the normalized address.
         mailbox = access.cached_event.hashes.origin(mailbox_of(person.email))
         return Transfer(
             access.registration.id,
@@ -317,6 +319,7 @@ class CorrectionOperations:
     async def _encrypt(
         self, person: Person, form_version: int, access: RegistrationAccess, request: RequestIdentity
     ) -> EncryptedPayload:
+        # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         command_id = self._submitter.command_id(request, access.cached_event)
@@ -468,6 +471,7 @@ class CorrectionOperations:
         """
         registration, form = access.registration, access.cached_event.event.spec.form
         indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
+        # A ticket with its own payload belongs to a guest, and is changed through the guest's link.
         if not indexes or registration.seats[indexes[0]].box is not None:
             return [FieldFault(f"{pointer}/number", "no_id")]
         faults: list[FieldFault] = []

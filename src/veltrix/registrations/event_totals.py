@@ -26,6 +26,7 @@ class EventTotals:
 
     def __init__(self) -> None:
         self._counts: dict[str, Counter[str]] = {name: Counter() for name in Totals.COUNTED}
+        # The numbers of registrations and of admission tickets, by the hour of registration.
         self._hours: Counter[int] = Counter()
         self._tickets: Counter[int] = Counter()
 
@@ -48,6 +49,7 @@ class EventTotals:
             elif ticket.active and registration.status is RegistrationStatus.ENTERED:
                 counts["entered"][ticket.category] += times
         payment, deadline_ms = registration.payment, registration.hold_deadline_ms
+        # Count awaited bank transfers by the hour of their deadline, unless a payment awaits review.
         if deadline_ms and payment and payment.method is PaymentMethod.TRANSFER and not payment.questions:
             counts["transfer_hours"][str(deadline_ms // HOUR_MS)] += times
         if statement is not None:

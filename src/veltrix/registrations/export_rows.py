@@ -97,7 +97,7 @@ class ReadableRows:
         ]
         if places := place_columns(
             spec
-        ):  # labels have dates and counts, so an import reads these keys instead
+        ):  # add key columns for re-importing, because the labels include dates and counts
             cells += [_key_column("categories", "category"), *map(_key_column, places, places)]
         self._cells = [cell for _, cell in cells]
         self.sheet_spec = SheetSpec(

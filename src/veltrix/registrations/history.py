@@ -130,6 +130,7 @@ _ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
 _ELSEWHERE: Final = (Pot.OUTSIDE, Pot.TRANSIT)
 """The accounting journal's accounts ("pots") for money that is outside the registration."""
 _HOLDERS_MAX: Final = 10
+"""The maximum number of current and previous holders whose commands are searched."""
 
 _LogPosition = tuple[int, int]
 """The partition and offset of a command."""
@@ -250,6 +251,7 @@ class HistoryOperations:
         positions = {(delivery.notice.fact_partition, delivery.notice.seq) for delivery in deliveries}
         for partition, seq in positions - facts.keys():
             if partition is not None and seq > 0:
+                # Read the single fact with the sequence number `seq`.
                 for fact in await queries.facts(partition, seq - 1, 1):
                     if fact.fact.registration is not None and fact.fact.registration.id == registration.id:
                         facts[partition, fact.seq] = fact
@@ -291,6 +293,7 @@ class HistoryOperations:
         if position in audit_entries:
             return Actor.ORGANIZER.value, audit_entries[position].name
         try:
+            # Read one record, without waiting.
             (record,) = await self._log.read(*position, 1, 0)
             return decode_command(record.value).actor.value, None
         except (PortError, WireError, ValueError):  # the log no longer has it
@@ -388,6 +391,7 @@ def _mail_entry(delivery: Delivery) -> tuple[int, HistoryEntry]:
         kind=MAIL,
         by=Actor.SYSTEM.value,
         notice=notice.kind,
+        # `told` is the delivery status as shown to organizers.
         status=delivery.told,
     )
     return notice.created_ms, entry

@@ -32,6 +32,7 @@ class InvitationLinks:
         invitation, _ = await self._store.by_link(event, link)
         if invitation.person != person:
             raise invalid_body(FieldFault("/contact/email", "invited_email"))
+        # The invitation replaces the person's pending applications. -1 reads from the start.
         applications = await self._queries.registrations(
             Filter(event.id, _APPLIED, person=person), -1, limits.APPLICATIONS_REPLACED_MAX
         )

@@ -91,6 +91,7 @@ class RegistrationListOperations:
         row_filter = parse_filter(cached_event.event, query)
         email = email_spellings("query:email", query["email"])[0] if "email" in query else None
         person = "" if email is None else cached_event.hashes.person(email)
+        # A cursor is valid only with the same filters. `FILTERS[0]`, the status, is added below.
         other_filters = "".join(
             f"&{param.name}={query[param.name]}" for param in FILTERS[1:] if param.name in query
         )

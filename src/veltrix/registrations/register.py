@@ -279,6 +279,7 @@ class RegisterHandler:
         """Submit a parsed registration and respond with its decision. `standing` is filled in for a caller
         that tracks the request's queue position."""
         event_id = request.params["event"]
+        # Under load, the request waits in a queue here.
         await self._submitter.gateway.intake.wait_for_turn(event_id, standing)
         identity = self._submitter.request(request, REGISTER)
         cached_event = self._event_cache.get_cached(event_id) or await self._event_cache.find(event_id)
@@ -310,6 +311,7 @@ class RegisterHandler:
             await self._check_if_match(request, cached_event, envelope)
         await self.limit_total(cached_event, envelope, shown_total_minor)
         await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
+        # Count the requested tickets for the estimate of current demand.
         self._demand.add(event_id, [ticket.category for ticket in body.seats])
         if standing is not None:
             standing.email = body.contact.email
@@ -356,6 +358,7 @@ class RegisterHandler:
         A retry must get the original response, even if a changed form or setting has since made the body
         invalid.
         """
+        # Without an idempotency key from the client, the request cannot be a retry.
         if identity.generated_key:
             return None
         command = self._submitter.command_id(identity, cached_event)
@@ -418,7 +421,7 @@ class RegisterHandler:
         if form.questions and form.file_keys:
             body = await self._files.attach(event, command_id, body)
         body = msgspec.structs.replace(body, seats=with_whole_groups(event.spec, body.seats))
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()  # a new key
         hashes = cached_event.hashes
         person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
         person.quiet, person.listed, person.entry, person.instead_of = quiet, listed, entry_before, instead_of
@@ -528,7 +531,9 @@ class RegisterHandler:
             person.attendees[index] = None
             if person.seat_answers:
                 person.seat_answers[index] = None
-            key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+            key_id, key = (
+                self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+            )  # a new key
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)
             payload = encrypt_person(guest, key, nonce, event_id, bound_to[0], key_id, bound_to[1])
             guests.append(Guest(cached_event.hashes.person(email), payload))

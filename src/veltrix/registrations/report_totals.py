@@ -75,6 +75,7 @@ class ReportTotals:
     """The counts of one event. To update a registration, subtract its old state and add its new one."""
 
     def __init__(self) -> None:
+        # Maps (quarter hour, ticket type, is admission) to [seated, unpaid, waiting, cancelled, amount].
         self._sales: dict[tuple[int, str, bool], list[int]] = {}
         self._answers: defaultdict[_AnswerGroup, dict[AnswerPair, int]] = defaultdict(dict)
 
@@ -127,6 +128,7 @@ class ReportTotals:
             _add_sales(sales.setdefault(category, Sales()), row)
             if query.category in (_ANY, category):
                 day = datetime.fromtimestamp(quarter * _QUARTER_S, zone).date().isoformat()
+                # In the totals of all types, add-ons contribute their amount but do not count as tickets.
                 counted = row if is_ticket or query.category else [0, 0, 0, 0, row[_AMOUNT]]
                 _add_sales(days.setdefault(day, Sales()), counted)
         everybody = {False: Standing(), True: Standing()}

@@ -211,6 +211,7 @@ def _unanswered(
     if question.only_if:
         return None
     total = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
+    # The question is asked only for these ticket types, so their sales are the total.
     if question.asked_with:
         ticket_keys = {
             ticket_type.key

@@ -97,6 +97,7 @@ class RegistrationRows:
         ]
         await self._notes.add_to(cached_event.event.organizer, [row for row, _ in rows])
         for registration, (row, _) in zip(registrations, rows, strict=True):
+            # The empty mapping leaves out the names of previous holders who paid.
             add_payments(row, add_organizer_balance(row, cached_event.event, registration), {})
             if registration.status not in ACTIVE:
                 for ticket in row.seats:
@@ -125,6 +126,7 @@ class RegistrationRows:
             attendee = ticket_out.attendee or None
             ticket_code = None
             if ticket.active and ticket.admits and registration.status is RegistrationStatus.CONFIRMED:
+                # `holder` is a version counter, so a ticket transfer invalidates the earlier code.
                 ticket_code = self._signer.ticket(registration.event, ticket.number, ticket.holder)
             has_own_holder = (
                 ticket_out.number in decrypted.seats

@@ -129,6 +129,7 @@ async def select_registration_ids(
     while True:
         result = await people.find(query)  # waits briefly while the index is loading
         if result.complete:
+            # The index returns the newest first.
             return result.registrations[::-1]
 
 

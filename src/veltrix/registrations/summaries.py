@@ -138,6 +138,7 @@ class SummaryOperations:
         ]
         payments = None
         if counted["payments"] or counted["money"].keys() & {"priced", "withdrawn"}:
+            # The names are in the order of the fields of `PaymentTotals`.
             paid, due, refund, *others = (
                 counted["money"].get(name, 0)
                 for name in (

@@ -144,6 +144,7 @@ class TransferOfferOperations:
         ticket = transferable_ticket(registration, number)
         if access.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
+        # The expiry is in hours since the epoch, rounded up.
         until_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
         by_contact = access.link is not None and access.seat is None
         token = self._links.signer.offer(
@@ -190,13 +191,14 @@ class TransferOfferOperations:
         ),
     )
     async def accept(self, request: HttpRequest, offer: str, body: TransferBody) -> JsonResponse[Accepted]:
+        # The offer alone authorizes the request, so ignore any API key.
         request.key = None
         try:
-            subject, ticket = await self.resolve_offer(offer)
+            access, ticket = await self.resolve_offer(offer)
         except Problem:
-            subject, ticket = await self._resolve_for_retry(request)
+            access, ticket = await self._resolve_for_retry(request)
         body.seat = ticket.number
-        response: JsonResponse[Any] = await self._registrations.transfer_to(request, subject, body)
+        response: JsonResponse[Any] = await self._registrations.transfer_to(request, access, body)
         if response.status != HTTPStatus.OK:
             return response
         changed = msgspec.json.decode(response.body, type=Changed)
@@ -204,7 +206,7 @@ class TransferOfferOperations:
             ticket_out.number == ticket.number and ticket_out.passed_on
             for ticket_out in changed.registration.seats
         )
-        link = await self.new_holder_link(subject.registration, ticket, split=split)
+        link = await self.new_holder_link(access.registration, ticket, split=split)
         accepted = Accepted(link, self._links.page(link), changed.decision, changed.idempotency_key)
         return json_response(accepted, headers=[REPLAYED] if REPLAYED in response.headers else [])
 
@@ -217,16 +219,17 @@ class TransferOfferOperations:
         )
         if split:
             new_registration_id = received_id(registration.id, ticket.number)
+            # The link covers the whole new registration (None), which had no holder before (0).
             return signer.link(new_registration_id, await next_holder_version(new_registration_id, None, 0))
         holder = await next_holder_version(registration.id, ticket.number, ticket.holder)
         return signer.ticket_link(registration.id, ticket.number, holder)
 
     async def describe_offer(self, token: str, language: str) -> OfferOut:
         """Return the offer as its recipient sees it. Raises `Problem` offer_over."""
-        subject, ticket = await self.resolve_offer(token)
-        registration, spec = subject.registration, subject.cached_event.event.spec
+        access, ticket = await self.resolve_offer(token)
+        registration, spec = access.registration, access.cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
-        offered_by_contact = ticket.box is None or subject.as_contact
+        offered_by_contact = ticket.box is None or access.as_contact
         holder = (
             decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         )  # the same name as in the mail
@@ -240,7 +243,7 @@ class TransferOfferOperations:
                 )
         offer = self._links.signer.read_offer(token)
         assert offer is not None, "resolve_offer accepted the token"
-        event = subject.cached_event.event
+        event = access.cached_event.event
         return OfferOut(
             event_out(event, self._links.event_page(event.id)),
             None if holder is None else holder.name,
@@ -251,12 +254,12 @@ class TransferOfferOperations:
     async def _resolve_for_retry(self, request: HttpRequest) -> tuple[RegistrationAccess, Ticket]:
         """Resolve an already accepted offer for a retry of the accepting request, which must get the same
         response. Raises `Problem` offer_over for any other request."""
-        subject, ticket = await self.resolve_offer(request.params["offer"], taken=True)
-        request_identity = self._registrations.build_request(request, "POST", "transfer", subject)
-        command_id = self._submitter.command_id(request_identity, subject.cached_event)
+        access, ticket = await self.resolve_offer(request.params["offer"], taken=True)
+        request_identity = self._registrations.build_request(request, "POST", "transfer", access)
+        command_id = self._submitter.command_id(request_identity, access.cached_event)
         if await self._queries.decision(command_id) is None:
             raise Problem("offer_over")
-        return subject, ticket
+        return access, ticket
 
     async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Ticket]:
         """Return the registration and ticket of an offer, with the access rights of the holder who made it.

@@ -152,6 +152,7 @@ def parse_access_codes(
 
 def parse_code_batches(bodies: list[CodeBatchIn], faults: list[FieldFault]) -> Iterable[CodeBatch]:
     for index, body in enumerate(bodies):
+        # A batch has no code hash of its own (""), and each of its codes can be used once.
         yield CodeBatch(
             body.key, body.count, _parse_code_terms(f"/code_batches/{index}", body, "", 1, faults)
         )
@@ -214,6 +215,7 @@ def _parse_code_terms(
 
 
 def _parse_discount(pointer: str, body: DiscountIn, faults: list[FieldFault]) -> Discount | None:
+    # Percentages are stored in basis points.
     discounts = [
         Discount(kind, value)
         for kind, value in (

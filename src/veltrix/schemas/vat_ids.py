@@ -34,12 +34,14 @@ _NATIONAL_NUMBERS: Final = {
     "AT": ("tin",), "DE": ("stnr",), "FR": ("siret", "siren"), "GB": ("utr",), "IT": ("codicefiscale",),
     "PL": ("regon",),
 }  # fmt: skip
+"""The `stdnum` modules that validate each country's national tax or company numbers."""
 _ALSO_LABELS: Final = frozenset({"BN", "CF", "ID", "NR", "ST"})
 """Country codes that are also the last word of labels."""
 _ATTACHED_LABEL: Final = re.compile(
     r"^(?:VAT|TVA|BTW|UID|USTID(?:NR)?|P?IVA|NI[PF]|CIF|CVR|ABN)", re.IGNORECASE
 )
 _REMARK: Final = re.compile(r"(?<=\w) ?\(\D*$")
+"""A trailing remark in parentheses that has no digits."""
 _LAST_WORD: Final = re.compile(r"[\W_]+[^\W\d_]{3,}$")
 EXAMPLES: Final = {
     vat_id[:2]: vat_id
@@ -173,4 +175,5 @@ def _compact(text: str) -> str:
 
 
 def _prefix_of(country: str) -> str:
+    """Return a country's VAT prefix, which differs from its ISO code for Greece."""
     return "EL" if country == "GR" else country

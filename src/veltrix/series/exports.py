@@ -79,6 +79,7 @@ class SeriesExportOperations:
         if not views:
             raise Problem("unknown_series")
         merged_spec = _merge_specs([view.event.spec for view in views])
+        # The export has no metadata columns.
         readable = ReadableRows(merged_spec, row_kind, (), request.language)
         start_column = Column("date", ColumnType.TIME, texts(request.language, "console")["series"]["date"])
         readable.sheet_spec.columns.insert(0, start_column)

@@ -103,10 +103,12 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
 
 def occurrence_body(series: Series, at: str) -> dict[str, Any]:
     """The request body that creates the event for the occurrence at this local time."""
+    # `model` is the local start time of the template event.
     offset = datetime.fromisoformat(at) - datetime.fromisoformat(series.model)
     slug, day = series.template["slug"], at[:10]
     if sum(occurrence.at[:10] == day for occurrence in series.dates) > 1:
         day = f"{day}-{at[11:].replace(':', '')}"
+    # Leave room for the day, and for a number that resolves a slug conflict.
     prefix = slug[: limits.SLUG_MAX_CHARS - len(day) - len("-00-")]
     return shift_event(series.template, offset) | {"slug": f"{prefix}-{day}"}
 
@@ -271,6 +273,7 @@ class OccurrenceGenerator:
             occurrence for occurrence in pending_occurrences(series, now_ms) if occurrence.number not in tried
         ]
         job.total = job.done + len(pending)
+        # Pause this background job while the system is busy.
         await context.give_way()
         batch = pending[: min(limits.SERIES_CHUNK, self._jobs.max_concurrent_requests)]
         created = await asyncio.gather(
@@ -318,6 +321,7 @@ class OccurrenceGenerator:
         if view is None:
             return
         if not occurrence.left_out:
+            # `left_out` holds the event's status from before the suspension.
             marked = partial(msgspec.structs.replace, left_out=view.event.status.value)
             await self.update_occurrence(context.organizer, series_id, occurrence.number, marked)
         if view.event.status is EventStatus.OPEN:
@@ -346,6 +350,7 @@ class OccurrenceGenerator:
         view = await queries.event(event)
         if view is None:
             return True
+        # Read at most one registration, from the start (-1).
         if await queries.registrations(Filter(event), -1, 1):
             return False
         try:
@@ -492,6 +497,7 @@ _DAY: Final = timedelta(days=1)
 
 def pending_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
     """The upcoming occurrences whose event still has to be created or adopted."""
+    # `made` is the fingerprint of the event that the series wrote; it is empty until then.
     return [occurrence for occurrence in upcoming_occurrences(series, now_ms) if not occurrence.made]
 
 

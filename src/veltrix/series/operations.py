@@ -174,6 +174,7 @@ class SeriesOperations:
         complete.
         """
         if not is_known_to_old_releases(calendar.rule):
+            # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
             await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
 
     @staticmethod
@@ -232,6 +233,7 @@ class SeriesOperations:
     ) -> SeriesOut:
         patch = whole_floats_to_int(body)
 
+        # A random key that deduplicates the webhook about this change.
         once = self._submitter.random_bytes.token(8).hex()
 
         def changed(series: Series) -> Series:
@@ -323,6 +325,7 @@ class SeriesOperations:
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
         after = parse_cursor(query, "series-dates", record.id, str) or ""
+        # Local times are compared as text, and "T99" sorts after every time of the last day.
         first, last = query.get("from", ""), query.get("to", "9999") + "T99"
         matching = sorted(
             (position, occurrence)

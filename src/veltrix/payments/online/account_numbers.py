@@ -48,6 +48,7 @@ class AccountNumbers:
         its payments.
         """
         record = await self._ids.get(organizer, provider_name)
+        # Account n is at index n - 1. Account 1 always exists, at first with an unknown id.
         ids = [*record.value] if record else [""]
         if provider_id and provider_id in ids:
             return ids.index(provider_id) + 1
@@ -75,6 +76,7 @@ class AccountNumbers:
             payment = record.value
             if payment.account_id == account_id and payment.provider_id and not payment.has_test_id:
                 with suppress(Rejected):
+                    # Fetching a payment of another account raises `Rejected`.
                     await provider.look(credentials, payment.provider_id)
                     return True
                 refusals += 1

@@ -214,6 +214,7 @@ class OnlineAccountingOperations:
             if pages >= limits.PAYOUT_PAGES_MAX:
                 break
         order = list(MovementKind)
+        # U+FFFF sorts the parts without an event last.
         listed = sorted(parts.values(), key=lambda item: (item.title or "\uffff", order.index(item.kind)))
         return PayoutShown(_payout_out(payout), listed, rest_minor)
 

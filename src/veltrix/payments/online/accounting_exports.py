@@ -149,6 +149,7 @@ class OnlineAccountingExports:
             ],
             time_zone,
         )
+        # The workbook is written completely before the response starts.
         workbook = await cancel_on_disconnect(
             request, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(spec, rows))
         )

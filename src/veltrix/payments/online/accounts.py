@@ -44,6 +44,7 @@ records.
 """
 _ID: Final = "account"
 _FORGOTTEN: Final = "forgotten"
+"""The invalid API key that stands in for the key of an account that is no longer stored."""
 _UNREAD: Final = "unread"
 """The placeholder provider for an account that cannot be read now, so that sales continue."""
 NOT_SET_UP: Final = "not_set_up"
@@ -72,6 +73,7 @@ class StoredProviderAccount(msgspec.Struct):
     test: bool = False
     """Whether payments use no real money."""
     checked_ms: int = 0
+    """When the key was last validated and saved."""
     books_secret: str = ""
     """The separate access token that Mollie requires for reading payouts."""
     former: dict[str, StoredProviderAccount] = {}

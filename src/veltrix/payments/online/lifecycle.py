@@ -199,7 +199,7 @@ class OnlinePayments:
         record = await self._new(organizer, identity, registration, value)
         if not value.dates:
             command = OpenPayment(registration.id, record.id, record.value.in_test_mode)
-            await submit(command)  # if refused, `_open` forgets the record
+            await submit(command)  # if refused, `_open` deletes the record
         return await self._expedite(record)
 
     async def return_to(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
@@ -357,7 +357,7 @@ class OnlinePayments:
             raise Problem("unavailable").retry_after(1)
         record = marked
         for _ in range(_TAKEOVER_ROUNDS):
-            await self._ports.queries.barrier()
+            await self._ports.queries.barrier()  # the next reads must include the commands decided so far
             record, _ = await self.refunds.advance(
                 record, await self.holdings_of(record), account, may_send=False
             )
@@ -413,7 +413,7 @@ class OnlinePayments:
                 else:
                     due_ms = await self._front_of_queue_ms(now_ms) or now_ms
             if await self.records.change(record, record.value, due_ms=due_ms) is not None:
-                break  # otherwise a worker has just stored it, perhaps without the news
+                break  # otherwise a worker has just stored it, perhaps before this change
         if record is None and versions is None:
             await self._unaccounted.compare_again(organizer, now_ms)
         self.work.wake()

@@ -229,6 +229,7 @@ class OnlinePaymentOperations:
         )
         if body.return_url:
             record = await self._payments.return_to(record, body.return_url)
+        # A retry with the same idempotency key passes this id to `_replay_checkout`.
         request.result = record.id
         return self._checkout_response(record)
 
@@ -330,10 +331,10 @@ class OnlinePaymentOperations:
 
         The record is None after a concurrent change. Raises `Problem`.
         """
-        subject = await self._registrations.resolve(request)
-        organizer, registration = subject.cached_event.event.organizer, subject.registration
+        access = await self._registrations.resolve(request)
+        organizer, registration = access.cached_event.event.organizer, access.registration
         record = await self._payments.records.get(organizer, body.payment)
-        holding = holding_of(subject.cached_event.event, registration, body.payment)
+        holding = holding_of(access.cached_event.event, registration, body.payment)
         if record is None or not (
             holding.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):
@@ -346,7 +347,7 @@ class OnlinePaymentOperations:
                     raise Problem("key_reused")
                 return record, True
         if body.seat:
-            await check_refunded_ticket(self._gateway, subject, body.seat)
+            await check_refunded_ticket(self._gateway, access, body.seat)
         left_minor = min(holding.unsent_minor, record.value.returnable_minor)
         amount_minor = left_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= left_minor:
@@ -460,6 +461,7 @@ class OnlinePaymentOperations:
                             await accounts.providers[value.provider].look(key, value.provider_id)
                         ).is_test
                     )
+            # This has no effect if the provider has just reported the mode.
             value.set_mode(is_test=True)
         changed = await self._payments.records.change(record, value, due_ms=self._clock.now_ms())
         if changed is None:
@@ -511,6 +513,7 @@ class OnlinePaymentOperations:
         stored = await self._payments.accounts.of(organizer)
         accounts = stored.accounts_at(request.params["provider"]) if stored else []
         if not accounts:
+            # Count the request as a webhook that belongs to no account.
             self._webhooks.junk()
             raise Problem("not_found")
         account = accounts[0]

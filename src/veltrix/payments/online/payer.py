@@ -17,6 +17,7 @@ async def payer_of(queries: Queries, vault: Vault, payment: PaymentRecord, holdi
     buyer = await find_buyer(queries, holding.registration, holding.line.payment.payer)
     if buyer is None:
         return await payer_in_record(queries, vault, payment)
+    # `box` is the encrypted contact data.
     (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.box])
     return person
 
@@ -31,6 +32,6 @@ async def payer_in_record(queries: Queries, vault: Vault, payment: PaymentRecord
     if payment.at_door or registration is None:
         return None
     still_holds = registration.person == payment.person or not registration.is_passed_on
-    box = registration.box if still_holds else payment.payer
-    (person,) = await decrypt_payloads(vault, registration.event, [box])
+    encrypted_contact = registration.box if still_holds else payment.payer
+    (person,) = await decrypt_payloads(vault, registration.event, [encrypted_contact])
     return person

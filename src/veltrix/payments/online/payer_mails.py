@@ -57,12 +57,14 @@ class PayerRefundMails:
     async def notify(self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding) -> None:
         """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome."""
         organizer, registration, spec = record.document.organizer, holding.registration, holding.event.spec
+        # If the registration records both the refund and its payer, the regular refund mail is sent.
         has_fact = registration.account is not UNSET and refund.recorded
         if has_fact and await find_buyer(self._queries, registration, holding.line.payment.payer) is not None:
             return
         payer = await payer_in_record(self._queries, self._vault, record.value)
         if payer is None or not payer.email:
             return
+        # `box` is the current holder's encrypted contact data.
         (holder,) = await decrypt_payloads(self._vault, registration.event, [registration.box])
         if holder is not None and holder.email == payer.email:
             return

@@ -267,6 +267,7 @@ class PaymentProblemIndex:
             name = f"{refund.id}/by-hand"
             decided = await self._submit(draft, command, name)
             if decided is not None and decided.replayed and decided.decision.outcome is not Outcome.ACCEPTED:
+                # An earlier refusal was replayed, so retry under a new command id.
                 decided = await self._submit(draft, command, f"{name}/{registration.version}")
             if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
                 return False

@@ -52,6 +52,7 @@ class RecordedPaymentResult(NamedTuple):
 
         Returns False for a repeated command, whose result may be outdated.
         """
+        # `own` is the fact that reports the command's direct result.
         after = None if self.decided.own is None else self.decided.own.fact.registration
         if after is None or after.account is UNSET or after.version <= self.registration.version:
             return False
@@ -172,6 +173,7 @@ class Purchases:
             is_announced = record.value.one_mail and registration.id not in record.value.transferred
             amount_minor = dates.get(registration.id, 0)
             if registration.id == record.value.registration:
+                # The main registration gets whatever the other shares leave.
                 amount_minor = paid_minor - sum(dates.values()) + amount_minor
             body = RecordPayment(
                 registration.id,
@@ -238,7 +240,7 @@ class Purchases:
         if decided.decision.outcome is not Outcome.ACCEPTED:
             return (
                 None if longer else registration
-            )  # somebody else has closed it, and the record says so soon
+            )  # a refused extension means that another worker has closed the checkout
         return record.value.note_decision(decided) or registration
 
     def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:

@@ -156,6 +156,7 @@ class Reconciliation:
                 break
             after = page.after
         async for records in paid_records(self._records, organizer, event):
+            # Skip the newest payments, which the provider may list only after the period's end.
             lost = [
                 _difference(Difference.UNKNOWN_THERE, record, None, record.value.amount_minor, 0)
                 for record in records

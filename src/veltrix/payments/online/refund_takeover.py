@@ -125,6 +125,7 @@ class RefundTakeover:
     async def _begun_in(self, draft: Draft, holdings: Holdings, refund_id: str) -> Holding | None:
         """Return the holding in which the log has reserved money for this refund id, if any."""
         for event in {holding.event.id: holding.event for holding in holdings.values() if refund_id}.values():
+            # The result is a pair: the decision on `BeginRefund`, and its fact.
             begun = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
             if begun is None or begun[1] is None or (registration := begun[1].fact.registration) is None:
                 continue
@@ -156,6 +157,7 @@ class RefundTakeover:
 
     def _plan(self, draft: Draft, holdings: Holdings, unknown: Sequence[ProviderRefund]) -> None:
         """Divide each refund among the registrations that have the payment's money."""
+        # Refunds that the registrations have and the record lacks count as manually recorded.
         by_hand_minor = _sent_minor(draft.id, holdings) - draft.value.refunded_minor
         available = _available(holdings, min(remote.at_ms for remote in unknown) or self._clock.now_ms())
         first = holdings[draft.value.registration]
@@ -206,6 +208,7 @@ class RefundTakeover:
     async def _book(self, draft: Draft, refund: OnlineRefund, holding: Holding) -> bool:
         event, after = holding.event, holding.registration
         if refund.recorded:
+            # `announced` suppresses the mail to the buyer.
             begin = replace(begin_command(draft, refund, after), owed_only=False, announced=True)
             if refund.is_external and await self._can_decide(event.id, replace(begin, external=True)):
                 begin = replace(begin, external=True)

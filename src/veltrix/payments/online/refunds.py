@@ -177,6 +177,7 @@ class OnlineRefundProcessor:
         if is_unsettled:
             pause_ms = min(pause_ms, limits.PAYMENT_UNSETTLED_POLL_DAYS * limits.DAY_MS)
         pause_ms = max(pause_ms, limits.DAY_MS)
+        # The last 16 bits of the id give a stable jitter fraction between 0 and 1.
         return now_ms + pause_ms + (int(record.id[-4:], 16) * pause_ms >> 16)
 
     async def _sync(
@@ -279,6 +280,7 @@ class OnlineRefundProcessor:
                     return None
                 owed[registration.id] -= failure.owed_minor
             refund.seen = failure.is_settled
+        # Unary plus drops the amounts that are not positive.
         if +owed and await self._takeover.lacks_failure(draft, holdings):
             return None
         return +owed
@@ -355,7 +357,7 @@ class OnlineRefundProcessor:
     async def _order(
         self, draft: Record[PaymentRecord], parts: Sequence[OnlineRefund], account: StoredProviderAccount
     ) -> ProviderRefund | None:
-        """Order the refund that has these parts. None if it must be repeated."""
+        """Request one refund for all parts from the provider. Returns None if a retry is needed."""
         payment, order_id, attempt = draft.value, parts[0].order_id, parts[0].attempt
         if parts[0].not_before_ms and payment.is_overdrawn:
             return ProviderRefund("", RefundState.FAILED, _CHARGED_BACK)

@@ -52,6 +52,10 @@ from veltrix.web.problems import Problem
 _log = get_logger("registration")
 
 _RETURN_URL: Final = re.compile(r"/(r|pay)/([^/]+)/paid(?:\?lang=([\w-]+))?(?:[?&]payment=\w+)?$")
+"""The pattern of a return URL.
+
+Its groups are the page (`pay` at the door), the signed link and the language.
+"""
 _OPEN_MS: Final = limits.CHECKOUT_OPEN_DAYS_MAX * limits.DAY_MS
 
 
@@ -99,6 +103,7 @@ class PaymentTakeover:
         now_ms, comparisons = self._clock.now_ms(), self._store.comparisons
         since_ms = now_ms - limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS
         value = Comparison(since_ms, now_ms + limits.COMPARED_LATER_MS)
+        # Account records are always due, so this query lists the accounts of all organizers.
         for account in await self._payments.accounts.records.due(now_ms, limits.ORGANIZERS_CHECKED_MAX):
             organizer = account.document.organizer
             for account_id in sorted(account.value.by_id.keys() - {TEST_MODE_PROVIDER}):
@@ -127,6 +132,7 @@ class PaymentTakeover:
         if not after:
             if now_ms > value.until_ms + _OPEN_MS:
                 return await self._end(record)
+            # Checkouts that were open at the restore may still be paid, so repeat at growing intervals.
             value.is_complete, value.since_ms = True, value.until_ms - _OPEN_MS
             due_ms += max(limits.COMPARED_AGAIN_MIN_S * 1000, now_ms - value.until_ms)
         return await self._store.comparisons.change(record, value, due_ms=due_ms) or record
@@ -162,7 +168,7 @@ class PaymentTakeover:
         page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
         for provider_payment in page.items:
             if not provider_payment.payment.startswith(PAYMENT):
-                continue  # of another shop
+                continue  # another shop uses the same provider account
             if (
                 record := await find_payment_record(self._payments.records, organizer, provider_payment)
             ) is None:
@@ -201,7 +207,7 @@ class PaymentTakeover:
         if (origin is None and provider_payment.return_url) or await self._store.get(
             organizer, derived_id(provider_payment.id)
         ):
-            return  # of another installation, or already with the organizer
+            return  # it belongs to another installation, or is already listed as unaccounted
         registration = None if origin is None else await self._queries.registration(origin.registration)
         if origin is not None and registration is not None:
             occurrences = await self._occurrences(registration)
@@ -230,6 +236,7 @@ class PaymentTakeover:
         _log.warning("payment_unaccounted", payment=provider_payment.payment)
         event = "" if registration is None else registration.event
         if is_late and item.state is UnaccountedState.OPEN:  # first, because a stored item is not retried
+            # Pause sales, because the payer's seats may otherwise be sold again.
             await self._pauses.pause_for(organizer, provider_payment, event)
         is_incomplete_list = provider_payment.refunded_minor is None or provider_payment.disputed
         await self._store.add(organizer, provider_payment.id, item, now_ms, event, is_due=is_incomplete_list)
@@ -245,13 +252,19 @@ class PaymentTakeover:
         """Whether the log knows the payment, or its registration awaits exactly this amount."""
         if _logged_shares(provider_payment.payment, occurrences):
             return True
-        own = occurrences[0].registration
-        if own.holder != origin.holder or provider_payment.refunded_minor == provider_payment.paid_minor:
+        registration = occurrences[0].registration
+        if (
+            registration.holder != origin.holder
+            or provider_payment.refunded_minor == provider_payment.paid_minor
+        ):
             return False
         claims = [_claim_minor(occurrence) for occurrence in occurrences]
-        transferred_minor = sum((await self._payments.purchases.transferred_due(own)).values())
+        transferred_minor = sum((await self._payments.purchases.transferred_due(registration)).values())
         awaited = claims[0], sum(claims), sum(claims) + transferred_minor
-        return provider_payment.currency == own.seats[0].currency and provider_payment.paid_minor in awaited
+        return (
+            provider_payment.currency == registration.seats[0].currency
+            and provider_payment.paid_minor in awaited
+        )
 
     async def _new_record(
         self,
@@ -320,6 +333,7 @@ def _origin(signer: Signer, return_url: str) -> Origin | None:
     at_door = match[1] == "pay"
     link = signer.read_payer(match[2]) if at_door else signer.read_link(match[2])
     is_valid = signer.verify_payer if at_door else signer.verify_link
+    # The signature covers the holder version, which the URL does not contain, so try each.
     for holder in range(1, HOLDERS_TRIED + 1):
         if link is not None and is_valid(link, holder):
             return Origin(link.registration, holder, at_door, match[3] or "")

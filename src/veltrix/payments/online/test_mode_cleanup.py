@@ -66,11 +66,13 @@ class TestModeCleanup:
                 ):
                     return await self._retry_later(record)
         while registration_ids:
-            identity = registration_ids.pop()
-            settled = await self._submit(record, EndTestMode(identity), f"practice/{identity}")
-            if settled is None:
+            deleted_id = registration_ids.pop()
+            result = await self._submit(record, EndTestMode(deleted_id), f"practice/{deleted_id}")
+            if result is None:
                 return await self._retry_later(record)
-            deleted = None if settled.own is None else settled.own.fact.registration
+            # Also delete the registrations to which tickets were transferred. `own` is the change that the
+            # command made.
+            deleted = None if result.own is None else result.own.fact.registration
             registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record

@@ -64,6 +64,7 @@ class BuiltInTestProvider(WithoutBalance):
         now_ms = self._clock.now_ms()
         value = BuiltInTestPayment(opening.amount_minor, opening.currency, opening.title, opening.success_url)
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
+        # In test mode, `secret` is the organizer's id. `about` indexes the payment under it.
         await self._records.add(
             self._records.new(
                 _NO_ORGANIZER, opening.id, value, now_ms, about=account.secret, expires_ms=expires_ms

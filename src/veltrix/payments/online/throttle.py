@@ -21,12 +21,16 @@ from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.system import Clock
 
 _SHARE_MIN: Final = 0.05
+"""The smallest fraction of the account's rate limit that a process uses."""
 _SHARE_GROWTH_PER_S: Final = 0.01
 _SLOWDOWN: Final = 0.75
 _GROUPS_PER_S: Final = 5
+"""The number of bursts into which each second's requests are divided."""
 _RETRIES_PER_WAIT: Final = 2
+"""How often a client polls during its estimated wait."""
 _RETRY_MIN_S: Final = 2
 _RETRY_MAX_S: Final = 60
+# How many recent checkouts are kept, and how many are needed, to measure the queue's speed.
 _SAMPLES_MAX, _SAMPLES_MIN = 50, 10
 
 
@@ -50,6 +54,7 @@ class _Window:
     async def take(self, limit: float) -> None:
         """Wait until another request may leave. The caller holds `lock`."""
         whole = ceil(limit)
+        # Allow `whole` requests per period, using only the fraction `PROVIDER_RATE_USED` of the limit.
         period_s = whole / limit / limits.PROVIDER_RATE_USED
         for requests, span_s in ((whole, period_s), (ceil(whole / _GROUPS_PER_S), period_s / _GROUPS_PER_S)):
             if len(self._sent_s) >= requests:

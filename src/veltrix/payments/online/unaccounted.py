@@ -85,13 +85,16 @@ class Unaccounted(msgspec.Struct):
     reference: str = ""
     """The provider's id of the charge, if `provider_id` identifies only the checkout."""
     account: str = ""
+    """The id of the organizer's account at the provider, if known."""
 
     @property
     def shown_id(self) -> str:
+        """The provider's id that is shown to the organizer."""
         return self.reference or self.provider_id
 
     @property
     def left_minor(self) -> int:
+        """The amount that has not been refunded, charged back or assigned."""
         return sum(entry.amount_minor for entry in self.entries)
 
     def book(self, kind: str, total_minor: int, now_ms: int) -> None:

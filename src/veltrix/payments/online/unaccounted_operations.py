@@ -191,6 +191,7 @@ class UnaccountedOperations:
             raise invalid_body(FieldFault("/action", "wrong_value", {"expected": SettleAction.HANDLED.value}))
         value = replace(value, state=_STATES[action][0], target=target, detail="")
         if action is SettleAction.REFUND:
+            # The timestamp gives a refund that follows a failed one a new id.
             value.refund, value.attempt = f"{record.id}-u{now_ms:x}", 1
         due_ms = now_ms + limits.PROVIDER_RETRY_S * 1000
         if (decided := await self._store.current.change(record, value, due_ms=due_ms)) is None:

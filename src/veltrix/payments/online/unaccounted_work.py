@@ -25,6 +25,7 @@ from veltrix.records.store import Record
 from veltrix.web.problems import Problem
 
 _FOLLOWED_MS: Final = limits.UNACCOUNTED_REFUND_FOLLOWED_DAYS * limits.DAY_MS
+"""How long a refunded payment is still polled, because its refund may yet fail."""
 
 
 class UnaccountedWork:
@@ -52,6 +53,7 @@ class UnaccountedWork:
         Raises `PortError` or `Problem` if a retry is needed.
         """
         organizer, value = record.document.organizer, deepcopy(record.value)
+        # Only payments without a registration have `listed`, the provider's description of them.
         if value.listed is None or value.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED):
             return await self._save(record, value, is_over=not await self._store.is_unsettled(value))
         account = await self._payments.accounts.of(organizer)
@@ -93,6 +95,7 @@ class UnaccountedWork:
         status = await provider.look(account.credentials, value.provider_id)
         await self._payments.wait_for_throttle(organizer)
         refunds = await provider.refunds(account.credentials, status.reference, value.currency)
+        # `book` takes the total of each kind, so repeating it adds nothing.
         value.book("refund", -_sent_minor(refunds), now_ms)
         value.book("dispute", -status.withdrawn_minor, now_ms)
         own_refund = next(
@@ -118,6 +121,7 @@ class UnaccountedWork:
         else:
             waiting_minor = 0  # the organizer may still assign the payment, which then lists its own refunds
             value.state = UnaccountedState.OPEN if value.left_minor > 0 else UnaccountedState.REFUNDED
+        # Update the index of refunds that wait for balance at the provider; this is 1 payment.
         await self._payments.problems.waiting.update(
             organizer, value.provider_id, WaitingSum(value.provider, value.currency, waiting_minor, 1)
         )

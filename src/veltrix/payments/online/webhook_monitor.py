@@ -42,9 +42,11 @@ class WebhookMonitor:
         self._meters = meters
 
     def accepted(self) -> None:
+        """Count a webhook that passed verification."""
         self._meters.provider_webhook("accepted")
 
     def junk(self) -> None:
+        """Count a rejected request that does not appear to come from the provider."""
         self._meters.provider_webhook("junk")
 
     async def forget_refusals(self, organizer: str) -> None:
@@ -68,6 +70,7 @@ class WebhookMonitor:
         self._meters.provider_webhook("refused")
         now_ms = self._clock.now_ms()
         period = now_ms // limits.WEBHOOK_REFUSAL_PERIOD_MS
+        # Keep the document until the end of the next period.
         expires_ms = (period + 2) * limits.WEBHOOK_REFUSAL_PERIOD_MS
         (added,) = await self._documents.add(
             [Document(organizer, _KIND, str(period), b"", now_ms, due_ms=now_ms, expires_ms=expires_ms)]

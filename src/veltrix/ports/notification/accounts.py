@@ -55,6 +55,7 @@ class MailAccount(msgspec.Struct, frozen=True):
     password: str
     sender: str
     budget: MailBudget = UNLIMITED
+    """The account's sending limit."""
     microsoft: MicrosoftApp | None = None
     imap: ImapServer | None = None
 
@@ -106,6 +107,8 @@ class InboxPosition(NamedTuple):
 
 
 class InboxPage(NamedTuple):
+    """A page of raw bounce and complaint mails, with the position at which to continue reading."""
+
     reports: list[bytes]
     position: InboxPosition
     has_more: bool

@@ -41,6 +41,7 @@ WRITTEN_TO_FILE: Final = "not sent: only written to a file"
 TRANSPORT: Final = "email/transport"
 """A row among the targets whose `why` is the `notification.channel` of a cluster's notification service."""
 SPOOL: Final = "spool"
+"""The name of the mail transport that writes files instead of sending."""
 UNSENT: Final = "unsent"
 """What people are shown instead of the status of a mail that was only written to a file."""
 
@@ -101,6 +102,7 @@ class Notice:
     """The keyed hash of an e-mail address, or an endpoint's id."""
     channel: str
     key_id: str
+    """The id of the key that encrypts the recipient's personal data."""
     created_ms: int
     trace: str = ""
     expires_ms: int | None = None
@@ -251,6 +253,7 @@ class FanOut:
     event: str
     kind: str
     after_arrival: int = -1
+    """The arrival (sequence) number of the last processed registration, or -1 at the start."""
     trace: str = ""
     expires_ms: int | None = None
 
@@ -262,6 +265,7 @@ class Planned:
     notices: list[Notice] = field(default_factory=list)
     jobs: list[FanOut] = field(default_factory=list)
     erased: list[tuple[str, str]] = field(default_factory=list)
+    """The (event id, address hash) pairs of erased people, whose open notices are suppressed."""
 
 
 class Notices(Protocol):
@@ -318,7 +322,7 @@ class Notices(Protocol):
         ...
 
     async def jobs(self, limit: int) -> list[FanOut]:
-        """Open fan-out jobs."""
+        """Return the unfinished fan-out jobs."""
         ...
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
@@ -408,7 +412,9 @@ class Delivery:
 
     @property
     def told(self) -> str:
-        """`shown_status`, or `together` if its reader got one mail about all dates that they booked."""
+        """The status shown to organizers: `together` if one mail covered the whole booking, else
+        `shown_status`.
+        """
         suppressed = self.status is NoticeStatus.SUPPRESSED
         return "together" if suppressed and self.detail == BOOKED_TOGETHER else self.shown_status
 

@@ -63,6 +63,7 @@ class CalendarEntry:
     event: Event
     uid: str
     sequence: int
+    """The iCalendar SEQUENCE, a revision number by which calendar programs recognize updates."""
     cancelled: bool = False
     join_url: str = ""
 

@@ -170,6 +170,7 @@ class SeatStreams:
             is_organizer, SeatUpdates(self._queries, self._clock, self._settings, event.id, full=is_organizer)
         )
         self._cache_updates.watch(event.id, lambda: self._mark_changed(event.id))
+        # Open the stream, resuming from the client's `Last-Event-ID`.
         return self._hub.admit(updates, last_id(request))
 
     def refresh_all(self) -> None:

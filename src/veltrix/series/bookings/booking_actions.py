@@ -61,6 +61,7 @@ from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
 _ROUTE: Final = "all dates"
+"""The pseudo-route from which the ids of the job's commands are derived."""
 _BY_REGISTRANT: Final = "registrant"
 
 
@@ -86,6 +87,7 @@ class SharedPayment:
     payer: str | UnsetType = UNSET
     """The order id of a previous ticket holder, if the money is from that person."""
     device: str | UnsetType = UNSET
+    """The id of the check-in device that took the payment at the door, if any."""
 
 
 class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
@@ -199,6 +201,7 @@ class BookingActions:
         if key is None:
             organizer = (await self._event_cache.find(registration.event)).event.organizer
             params.by = _BY_REGISTRANT
+            # Jobs run under an API key, so build an unstored one for the holder.
             key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), "", 0)
         await self._run_job(key, registration, params, once)
 
@@ -293,6 +296,7 @@ class BookingActions:
         for registration_id in progress.undecided:
             current = await self._load_registration(registration_id)
             command = ReturnMoney(current.id, keep=keep or UNSET, told=combined_mail or UNSET)
+            # Schedule a refund check in advance, in case the command makes money refundable.
             await self._submitter.announcer.announce(context.organizer, current, command, told=combined_mail)
             current = _registration_after(
                 await self._submit(context, current, command, registration_id), current
@@ -460,6 +464,7 @@ def _transferred_shares(
     same_event_ids = {
         booked.registration.id for booked in order.transferred if booked.event.id == addressed.event
     }
+    # The empty id stands for the buyer's own tickets.
     claims = [*due.items(), ("", total_amount_due(order.held))]
     claims.sort(key=lambda claim: (claim[0] not in same_event_ids, bool(claim[0])))
     shares = dict(in_turn(params.amount_minor, claims))

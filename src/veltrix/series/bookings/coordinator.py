@@ -144,6 +144,7 @@ class BookingCoordinator:
             if booking.stage is stage:
                 break
         confirms = booking.stage is BookingStage.CONFIRMED and booking.stage is not record.value.stage
+        # With bank transfers, `announced` lists the confirmed registrations. Mail again if it grew.
         if booking.announced:
             booking.announced = sorted({*booking.announced, *booking.paid})
             confirms = booking.announced != record.value.announced
@@ -193,6 +194,7 @@ class BookingCoordinator:
                     booking.progress_ms = self._ports.clock.now_ms()
                 else:
                     occurrence.refusal = (decision.refusal or Refusal.QUARANTINED).value
+            # Holds are requested one at a time, so later ones cannot have been decided yet.
             if booking.request and not occurrence.registration:
                 return
 
@@ -376,6 +378,7 @@ class BookingCoordinator:
         """The booking's registrations, with every change that has been decided."""
         queries, entries = self._ports.queries, booking.registrations()
         if entries:
+            # Make sure that the following reads are not stale.
             await queries.barrier()
         loaded = await asyncio.gather(*(queries.registration(entry.registration) for entry in entries))
         return [registration for registration in loaded if registration is not None]

@@ -47,6 +47,7 @@ from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 _ROUTE: Final = "address of all dates"
+"""The pseudo-route from which the ids of the job's commands are derived."""
 _POLL_MS: Final = 30_000
 """How often the job checks whether the correction is decided, unless the request wakes it earlier."""
 _POLLS_MAX: Final = limits.DAY_MS // _POLL_MS
@@ -127,6 +128,7 @@ class EmailSync:
         params = EmailSyncParams(command.box.command, by_registrant=key is None)
         if key is None:
             organizer = (await self._event_cache.find(registration.event)).event.organizer
+            # Jobs run under an API key, so build an unstored one for the holder.
             key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), "", 0)
         due_ms = self._clock.now_ms() + _POLL_MS
         job = await self._jobs.start(
@@ -144,6 +146,7 @@ class EmailSync:
         progress = context.progress
         if progress.polls + 1 >= _POLLS_MAX:
             await self._require_all_decided(context.event)
+        # Make sure that the following read is not stale. It returns a (decision, fact) pair.
         await self._queries.barrier()
         decided = await self._queries.decision(context.params.command)
         if decided is None:
@@ -180,6 +183,7 @@ class EmailSync:
             elif person is not None and any(
                 old and same_email(person.email, old.email) for old in old_contacts
             ):
+                # Pause this background job while the system is busy.
                 await context.give_way()
                 corrected.append(await self._correct(context, other, person, new_contact.email))
         if (await self._reload(after) or after).holder != source.holder:
@@ -256,6 +260,7 @@ class EmailSync:
             # One mail lists all links. But an open invoice is only attached to an individual confirmation.
             is_over = has_passed(cached_event.event, self._clock.now_ms())
             corrected.listed = is_over or (open_invoice(registration, order_of(registration)) is None)
+        # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         identity = self._submitter.command_id(request, cached_event)

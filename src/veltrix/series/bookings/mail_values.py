@@ -72,6 +72,7 @@ class BookingConfirmedMail(DirectMail):
     bank_transfer: BankTransferView | None
     url: str
     missing_files: str = ""
+    """The reminder to upload files that the form asks for; empty if none is missing."""
 
 
 @dataclass(frozen=True)

@@ -215,6 +215,7 @@ class BookingMails:
         language = await self._mailer.language(person.locale, spec, organizer, first.event)
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         mail = replace(await compose(booked, fmt), event=first.event)
+        # Record which mail about a single registration this booking mail stands in for.
         if replaces:
             event = replace(
                 (await self._event_cache.find(first.event)).event, spec=scheduled_for(first, spec)
@@ -242,6 +243,7 @@ class BookingMails:
         ):
             cached = await self._event_cache.latest(registration.event)
             sequence = await latest_sequence(self._queries, cached)
+            # Calendar programs use the iCalendar UID and SEQUENCE to update an existing entry.
             uid, sequence = entry_identity(registration.id, None, decrypted.person, sequence)
             event, join_url = cached.event, join_url_for(cached.event, registration)
             periods = calendar_periods(event.spec, uid, party_schedule(event.spec, registration))

@@ -63,6 +63,7 @@ from veltrix.web.requests import HttpRequest
 ROUTE: Final = "POST /v1/bookings"
 _FAILED_STAGES: Final = frozenset({BookingStage.RELEASING, BookingStage.RELEASED})
 _RETRIED_REFUSALS: Final = frozenset({Refusal.FULL, Refusal.WAITLIST_FULL, FENCED})
+"""The refusals after which another attempt may succeed. `FENCED` marks an abandoned hold request."""
 _CONTENTION_POLL_S: Final = 0.1
 EventId = Annotated[str, Meta(max_length=64, examples=["evt_0123456789abcdef0123456789abcdef"])]
 
@@ -364,6 +365,7 @@ class BookingOperations:
             ):
                 raise Problem("dates_refused", errors=faults)
         for cached in cached_events:
+            # Reject the request if the partition or the event is overloaded.
             self._submitter.gateway.admit(cached.partition, cached.event.id, newcomer=True)
 
     async def _separate_dates(
@@ -413,6 +415,7 @@ class BookingOperations:
         index = len(earlier)
         occurrence = body.dates[index]
         if occurrence.access_code is not None and request.key is None:
+            # The lookup throttles the guessing of access codes.
             self._typed_codes.find(request, cached, occurrence.access_code)
         spec, is_course = cached.event.spec, not await self._series_reader.is_sold_individually(cached.event)
         method = _payment_method(spec, body.payment, self._clock.now_ms())
@@ -428,6 +431,7 @@ class BookingOperations:
         locale = body.contact.locale or preferred_locale(request.headers.get(b"accept-language"), spec.title)
         source = Source.PUBLIC if request.key is None else Source.ORGANIZER
         occurrence_request = replace(identity, key=f"{identity.key}/{cached.event.id}")
+        # With several occurrences, one mail lists them all instead of a confirmation for each.
         listed = len(body.dates) > 1
         envelope = await self._register.build_envelope(
             occurrence_request,

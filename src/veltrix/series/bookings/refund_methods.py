@@ -22,6 +22,7 @@ def refundable_by_method(occurrences: Iterable[BookedOccurrence]) -> Mapping[str
     for registration, event in occurrences:
         for line in holder_statement([(event, registration)]).payments:
             amounts[_METHODS.get(line.refund_source, "by_hand")] += line.refundable_minor
+    # Unary plus drops the methods with nothing to refund.
     return +amounts
 
 

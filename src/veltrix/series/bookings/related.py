@@ -69,6 +69,7 @@ class RelatedRegistrations:
         later = await self._rebooked_to(event.organizer, registration.id)
         if registration.held_since(version_when_held(buyer)) != 1:  # not the original holder
             return later
+        # The registration was booked with a pass; `card` is the id of the pass's registration.
         if registration.visit is not UNSET:
             visit_pass = registration.visit.card
             return [visit_pass, *await self._pass_registrations(event.organizer, visit_pass)]

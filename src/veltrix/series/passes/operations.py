@@ -1,7 +1,7 @@
 """API operations on a purchased pass: read its balance, book a visit, correct it, or withdraw from buying it.
 
 A pass ("card" in the API) is a ticket for several visits to the occurrences of a series. In each operation,
-`subject` is the caller's authorized access to the registration that holds the pass. `subject.link` is set if
+`access` is the caller's authorized access to the registration that holds the pass. `access.link` is set if
 the holder calls with their secret link, and is None for the organizer.
 """
 
@@ -269,15 +269,15 @@ class PassOperations:
     async def pass_out(self, access: RegistrationAccess) -> CardOut:
         """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""
         _require_pass(access)
-        visit_pass, entry, now_ms = access.registration, access.cached_event, self._clock.now_ms()
-        spec = entry.event.spec
+        visit_pass, cached_event, now_ms = access.registration, access.cached_event, self._clock.now_ms()
+        spec = cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         begins_early = (
             decrypted.person is not None and decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         begins_ms = self.earliest_start_ms(access, asked=begins_early)
         list_visits = self.visits.used_visits if access.link is None else self.visits.holder_visits
-        visits = await list_visits(entry.event.organizer, visit_pass)
+        visits = await list_visits(cached_event.event.organizer, visit_pass)
         return CardOut(
             visits_of(spec, visit_pass),
             len(state_of(visit_pass).uses),
@@ -299,6 +299,6 @@ class PassOperations:
 
 
 def _require_pass(access: RegistrationAccess) -> None:
-    entry: CachedEvent = access.cached_event
-    if not pass_terms_of(entry.event.spec, access.registration):
+    cached_event: CachedEvent = access.cached_event
+    if not pass_terms_of(cached_event.event.spec, access.registration):
         raise Problem("no_card")

@@ -160,6 +160,7 @@ class PassSaleOperations:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
         tax = pass_tax(tickets[ticket], body.price.amount_minor)
         params = PassOfferParams(series_id, ticket, body.visits, body.months, body.price, **tax)
+        # The request's idempotency key makes a retry find the same job.
         once = request.recorded_key
         job = await self._jobs.start(
             series_api_key(organizer, series_id),
@@ -257,6 +258,7 @@ class PassSaleOperations:
                     raise
                 continue
             event: str = response["id"]
+            # The event uses the branding of its series.
             branding = StoredBranding(same_as=series_id)
             await self._brandings.save(context.organizer, event, branding)
             if settings.on_sale:

@@ -46,6 +46,7 @@ class Disputes:
         await self._announce(draft)
         payment = draft.value
         is_lost = payment.withdrawn_minor > 0 and not payment.has_open_dispute
+        # Chargebacks can be recorded only if every affected partition's rules version supports them.
         partitions = {partition_of(holding.event.id) for holding in holdings.values()}
         if all([await self._gateway.has_rules(partition, Since.DISPUTES) for partition in partitions]):
             await self._record(draft, holdings, is_lost=is_lost)

@@ -33,6 +33,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 
 _REVERSED: Final = "-reversed"
+"""The id suffix of a row that reverses another row."""
 
 
 class _Reading(msgspec.Struct):
@@ -48,6 +49,7 @@ class _Progress(msgspec.Struct):
     """The stored progress of reading one account's statement."""
 
     since_ms: int = 0
+    """The time from which transactions are requested; 0 before the first reading."""
     zone: str = "UTC"
     """The time zone for transactions that belong to no event."""
     previous: _Reading = msgspec.field(default_factory=_Reading)
@@ -249,6 +251,7 @@ class ProviderStatements:
                 if row.account_id == account_id and is_included:
                     unlisted[row.movement.currency] -= row.movement.net_minor
         progress.is_balanced = not any(unlisted.values())
+        # The first reading's adjustment is the opening balance, so it is dated at the start.
         at_ms = reading.at_ms if progress.previous.at_ms else progress.since_ms
         for currency, amount_minor in unlisted.items():
             if amount_minor:

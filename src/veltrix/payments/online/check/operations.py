@@ -99,6 +99,7 @@ class AccountChecks:
             check.currency,
             check.notice_url,
             format_timestamp(check.started_ms),
+            # `CheckState` lists the worst state first.
             min((step.state for step in steps), key=list(CheckState).index),
             [_step_out(step, account.provider, request.language) for step in steps],
             check.transcript,

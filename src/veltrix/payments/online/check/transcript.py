@@ -29,6 +29,7 @@ _FREE_FORM_FIELDS: Final = (
 )
 """Fields with arbitrary third-party content, in which even the names in `_KEPT_FIELDS` are not safe."""
 _OWN_VALUE: Final = re.compile(r"chk_[0-9a-f]+(-\w+)*|https?://[^@?]+/payment-notices/[\w/-]+")
+"""Values that we generated and that are safe to keep: a check's ids and our webhook URLs."""
 _NEXT_PAGE: Final = re.compile(r"[?&](from=\w+)")
 
 
@@ -62,4 +63,5 @@ def _redacted(value: Any, field: str = "") -> Any:
         return value
     if field == "href" and (cursor := _NEXT_PAGE.search(str(value))):
         return f"?{cursor[1]}"
+    # Other types become their empty value: 0, False or None.
     return "…" if isinstance(value, str) else type(value)()
