@@ -15,8 +15,11 @@ from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.ports.notification.settings import WebhookFormat
 
 _MARKUP: Final = re.compile(r"[@#~<>\[\]*_`\\/]|:(?=[^\s\d])|(?<=[^\W\d]):(?=\d)|&(?=\w+;)")
+"""The characters that chat services may read as a mention, link, emoji or formatting."""
 _FULLWIDTH_OFFSET: Final = 0xFEE0
+"""The distance from an ASCII character to its fullwidth lookalike in Unicode."""
 _INNER_DOT: Final = re.compile(r"[.。](?=\w)")
+"""A dot as in `example.org`, which chat services would turn into a link."""
 
 
 def chat_message(

@@ -59,6 +59,7 @@ class CircuitBreakers:
     _changes: dict[str, list[TargetChange]] = field(default_factory=dict)
     _latency_s: dict[str, float] = field(default_factory=dict)
     _read_s: float = -limits.TARGETS_FRESH_S
+    """The monotonic time of the last refresh. The default makes the targets stale at startup."""
 
     @property
     def changed(self) -> bool:
@@ -120,6 +121,7 @@ class CircuitBreakers:
 
     def _endpoint_max(self, name: str) -> int:
         """How many notices may be in flight to an endpoint: the faster it answers, the more."""
+        # Organizers' own mail accounts share this name prefix, and have a fixed limit.
         if name.startswith(account_target("")):
             return limits.MAIL_ACCOUNT_IN_FLIGHT
         latency_s = self._latency_s.get(name)
@@ -144,7 +146,10 @@ class CircuitBreakers:
         self._change(name, target_change(notice, attempt, now_ms))
 
     def record_untried(self, notice: Notice) -> None:
-        """Record that a claim ended without an attempt. If it was a probe, allow another probe."""
+        """Record that a claim ended without an attempt.
+
+        If the claim was a probe (the trial delivery through an open breaker), another probe is allowed.
+        """
         self._change(notice.target, unprobed)
 
     async def flush(self) -> None:

@@ -66,6 +66,7 @@ class Dispatcher:
     throttle: Callable[[], Awaitable[None]]
     """A callback that is awaited between small batches of work, and may delay the next batch."""
     horizon: PlanningHorizon
+    """The progress of creating notices from recorded changes, which is used to keep mails in order."""
     lease_s: float
     in_flight: int = limits.NOTICE_IN_FLIGHT_MAX
     """The limit of concurrent mails while a relay (the deployment's mail server) is slow."""
@@ -86,6 +87,7 @@ class Dispatcher:
     _webhooks: int = 0
     """The number of webhooks in flight, plus mails through organizers' accounts, which share the limit."""
     _through_accounts: set[str] = field(default_factory=set)
+    """The ids of claimed mails that go through an organizer's own mail account."""
     _forgotten: set[str] = field(default_factory=set)
     """The ids of claimed notices whose recipient was erased before sending started."""
     _outdated: set[str] = field(default_factory=set)
@@ -189,6 +191,7 @@ class Dispatcher:
         allowed = await self._concurrency_limits(mails, webhooks)
         claimed_s = self.clock.monotonic_s()
         now_ms = self.clock.now_ms()
+        # `buggify` injects faults in simulations, and is always false in production.
         limit = 1 if buggify("dispatcher.claim_one") else mails + webhooks
         lease_s = LATE_S if buggify("dispatcher.short_lease") else self.lease_s
         self._claim_now = False  # a wake-up from here on may be too late for this claim
@@ -363,6 +366,7 @@ class Dispatcher:
             attempt = await message.send()
         except asyncio.CancelledError:
             if loop.time() >= expires_s:
+                # Coverage marker for simulations.
                 sometimes("dispatcher.lease_over")
                 attempt = Attempt(Sent.UNKNOWN, "the channel did not answer within the lease")
             else:
@@ -375,6 +379,7 @@ class Dispatcher:
         now_ms = self.clock.now_ms()
         ended_s = self.clock.monotonic_s()
         seconds = ended_s - started_s
+        # Reclassify an ambiguous refusal, using the outcomes of other mails through the same account.
         attempt = self._blame.resolve(claimed, message.address, attempt, started_s, ended_s)
         self.metrics.attempted(notice.channel, attempt.sent, seconds)
         self._trace(claimed, attempt, started_s, ended_s)

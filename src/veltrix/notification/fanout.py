@@ -83,10 +83,12 @@ class FanOuts:
         return bool(jobs)
 
     async def _process_page(self, job: FanOut) -> None:
+        # Read the job's fact, which is the first one after `seq - 1`.
         facts = await self.queries.facts(job.partition, job.seq - 1, 1)
         if not facts or facts[0].seq != job.seq:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
         numbered_fact = facts[0]
+        # Simulations sometimes force tiny pages (`buggify`), and check that paging occurs (`sometimes`).
         page_size = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
         page = await self.queries.registrations(
             Filter(job.event, NoticeKind(job.kind).spec.audience), job.after_arrival, page_size
@@ -103,6 +105,7 @@ class FanOuts:
         is_last_page = len(page) < page_size
         if not is_last_page:
             sometimes("fanout.paged")
+        # Assign the mails to their organizer's own mail account, if there is one.
         await self.maker.route(notices)
         await self.notices.advance(job, None if is_last_page else page[-1].arrival, notices)
         if notices:

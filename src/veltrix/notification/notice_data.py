@@ -285,9 +285,13 @@ class NoticeDataLoader:
 
         This is done at sending time, because the planner runs while people register.
         """
-        new = [data for data in loaded if is_first_mail(data.fact) and data.payload is data.registration.box]
-        earlier_ids = await self.queries.earlier([data.registration for data in new]) if new else {}
-        for data in new if earlier_ids else ():
+        first_mails = [
+            data for data in loaded if is_first_mail(data.fact) and data.payload is data.registration.box
+        ]
+        earlier_ids = (
+            await self.queries.earlier([data.registration for data in first_mails]) if first_mails else {}
+        )
+        for data in first_mails if earlier_ids else ():
             earlier = earlier_ids.get(data.registration.id)
             registration = None if earlier is None else await self.queries.registration(earlier)
             # Mention the earlier order only if the contact still has a ticket in it, so that the mail does
@@ -481,6 +485,7 @@ class NoticeDataLoader:
         """
         fact = numbered.fact
         if fact.kind is FactKind.REGISTRATION_RECEIVED:  # it follows the fact about the giver
+            # Read the preceding fact, which is the first one after `seq - 2`.
             facts = await self.queries.facts(numbered.partition, numbered.seq - 2, 1)
             if not facts or facts[0].seq != numbered.seq - 1:
                 return None, None
@@ -576,6 +581,7 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
         return NoMessage(NoticeStatus.SUPPRESSED, "the person was erased")
     numbered = data.numbered
     registration = numbered.fact.registration
+    # `listed` means that one mail about all booked dates replaces this mail.
     if person.listed and (notice.kind == NoticeKind.CONFIRMED or _is_new_link(notice.kind, numbered.fact)):
         return NoMessage(NoticeStatus.SUPPRESSED, BOOKED_TOGETHER)
     if person.quiet and registration is not None and _is_quiet(notice.kind, registration):

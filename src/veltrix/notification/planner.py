@@ -72,6 +72,7 @@ class NoticeMaker:
     router: MailRouter | None = None
 
     async def route(self, notices: Sequence[Notice]) -> None:
+        """Assign the notices to their organizer's own mail account, if there is one."""
         if self.router is not None:
             await self.router.assign(notices)
 
@@ -217,9 +218,11 @@ class Planner:
     _planned_elsewhere: dict[int, int | None] = field(default_factory=dict)
     """Partitions that another process plans, with the inbox position last seen."""
     _upgraded: set[int] = field(default_factory=set)
+    """Partitions for which `_is_upgraded` has returned True."""
     _pinned: set[int] = field(default_factory=set)
     """Partitions for which `_is_upgraded` returned False during the current batch."""
     _swept_s: float = 0.0
+    """The monotonic time of the last call of `sweep`."""
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
 
@@ -306,6 +309,7 @@ class Planner:
     def _leave_to_other(self, partition: int, error: Fenced) -> None:
         """Another process plans this partition: leave it alone while its position moves. Otherwise both would
         plan everything, and discard half of it."""
+        # `sometimes` marks a path that simulations must reach, and `buggify` injects faults in them.
         sometimes("planner.fenced")
         _log.debug("inbox_moved", partition=partition, error=str(error))
         self._planned_elsewhere[partition] = None
@@ -327,7 +331,7 @@ class Planner:
         return False
 
     async def _published(self, partition: int, after_seq: int) -> list[NumberedFact]:
-        """Read the next published facts.
+        """Read the next published facts, up to the partition's `relayed_seq`.
 
         Unpublished facts must wait, because an erased person's keys may still exist.
         """

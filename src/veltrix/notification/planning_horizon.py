@@ -35,6 +35,7 @@ class PlanningHorizon:
         refund should follow the event's cancellation. `claimed.fence` grows with every claim, which bounds
         the wait if planning is stuck.
         """
+        # Each claim and each requeue increments `fence`, hence the factor of 2.
         notice = claimed.notice
         return (
             notice.created_ms > self.planned_ms

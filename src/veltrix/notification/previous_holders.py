@@ -42,6 +42,7 @@ async def payers_of_cancelled_event(
     addressees, statuses = [], NoticeKind.EVENT_CANCELLED.spec.audience
     for buyer in paying_previous_holders(registration):
         contact = await find_previous_holder(queries, fact, buyer)
+        # Look for one registration of this person, from the beginning (cursor -1).
         if contact and not await queries.registrations(
             Filter(fact.event, statuses, person=contact.person), -1, 1
         ):

@@ -44,6 +44,7 @@ from veltrix.ports.system import Entropy
 _log = get_logger("notification")
 _FINAL = {Sent.ACCEPTED: NoticeStatus.ACCEPTED, Sent.REFUSED: NoticeStatus.REFUSED}
 _BUSY_CODES: Final = frozenset({421, 429, 503})
+"""The statuses with which a server asks to slow down: SMTP 421, and HTTP 429 and 503."""
 
 TargetChange = Callable[[Target], Target]
 
@@ -133,6 +134,7 @@ def target_change(notice: Notice, attempt: Attempt, now_ms: int) -> TargetChange
     if attempt.sent in (Sent.ACCEPTED, Sent.REFUSED):
         return lambda target: succeeded(target, now_ms)
     if attempt.own_fault and attempt.code is None:
+        # The attempt says nothing about the target, so the breaker may allow another trial delivery.
         return unprobed
     if attempt.own_fault:  # the relay works and refused only this message
         return lambda target: succeeded(target, now_ms)

@@ -155,6 +155,7 @@ class WebhookSender:
         if notice.partition != ACTION_PARTITION or notice.kind not in CHANGE_KINDS:
             return None
         expected = AdminActionKind.WEBHOOK, notice.recipient
+        # Read the notice's admin action, which is the first one after `seq - 1`.
         for action in await self.endpoints.notification_settings.actions(notice.seq - 1, 1):
             if (action.kind, action.target) == expected:
                 return msgspec.json.decode(action.payload, type=RecordChange)

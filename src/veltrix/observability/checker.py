@@ -63,7 +63,10 @@ def unbalanced(balance: Balance) -> list[str]:
 
 
 def over_capacity(balance: Balance) -> list[str]:
-    """Describe each pool that exceeds its capacity."""
+    """Describe each pool that exceeds its capacity.
+
+    The limit is the pool's `ceiling`: its capacity, or what was taken before the capacity was lowered.
+    """
     return [
         f"pool {pool}: {numbers.taken} taken of {numbers.capacity}, at most {numbers.ceiling}"
         for pool, numbers in balance.pools.items()
@@ -79,7 +82,7 @@ def gaps(label: str, run: Run) -> list[str]:
 
 
 def decreased(before: Head, now: Head) -> list[str]:
-    """Values of a partition that decreased, although they must only grow."""
+    """Describe each counter of a partition that has decreased, although it must only grow."""
     numbers = [
         ("next offset", before.next_offset, now.next_offset),
         ("next fact", before.next_seq, now.next_seq),
@@ -150,6 +153,7 @@ class Checker:
                 continue
             self._check_progress(head)
             await self._check_gaps(partition)
+            # Facts are published up to `head.relayed_seq`, and have their notices up to `planned`.
             planned = await self.notices.position(partition)
             unplanned[partition] = max(0, head.relayed_seq - planned)
             after = max(0, min(planned, head.relayed_seq) - limit)

@@ -68,6 +68,7 @@ class _Lines:
 
     def __init__(self, family: AnyFamily) -> None:
         self._family = family
+        # The HELP and TYPE lines for the text format and for OpenMetrics, indexed by `openmetrics`.
         self._heads = (_head(family.metric, family.metric.exposed), _head(family.metric, family.metric.name))
         self._prefixes: dict[tuple[str, ...], list[str]] = {}
 
@@ -85,6 +86,7 @@ class _Lines:
             for prefix, bucket_count in zip(prefixes, child.counts, strict=False):
                 count += bucket_count
                 lines.append(f"{prefix}{count}.0\n")
+            # The last two prefixes are those of the histogram's count and sum.
             lines.append(f"{prefixes[-2]}{count}.0\n{prefixes[-1]}{_format_value(child.total)}\n")
 
 

@@ -27,6 +27,7 @@ ERROR: Final = 40
 LEVELS: Final = {"debug": DEBUG, "info": INFO, "warning": WARNING, "error": ERROR}
 
 _DOUBLED_MAX: Final = 16
+"""The maximum number of times that a backoff delay is doubled."""
 
 
 _bound: ContextVar[Mapping[str, Any] | None] = ContextVar("veltrix_log_fields", default=None)

@@ -83,6 +83,7 @@ def console_renderer(colours: bool) -> Renderer:
     console = structlog.dev.ConsoleRenderer(colors=colours, event_key="message", timestamp_key="time")
 
     def render(entry: Fields) -> str:
+        # Keep only the time of day, without the date and the final "Z".
         entry["time"] = entry["time"][11:-1]
         entry["logger"] = entry.pop("service")
         return str(console(None, "", entry))

@@ -133,6 +133,7 @@ class Tracer:
 
     def sampled_context(self, header: str) -> Traceparent | None:
         """The context of a header if it is sampled, else None."""
+        # Fast path: a sampled context ends with the flags "01".
         if not self.enabled or not header.endswith("1"):
             return None
         context = parse(header)

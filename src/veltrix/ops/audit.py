@@ -135,6 +135,7 @@ async def _replay_and_compare(
 ) -> AuditReport:
     report = AuditReport()
     replayed = MemoryLedger(clock=_NoClock())
+    # Offsets start above 0 only in a log that has replaced a lost one.
     if first := first_offset(log.identity.generation):
         try:
             report.before_checkpoint = await rebuild_checkpoint(ledger, replayed, log.identity, on_fact)
@@ -145,6 +146,7 @@ async def _replay_and_compare(
     while row is not None and row[0] == "partitions":
         heads.append(row)
         row = await anext(stored_rows, None)
+    # Column 0 of a `partitions` row is the partition, and column 2 its next offset.
     ends = {_int(values[0]): _int(values[2]) for _, values in heads}
     total = sum(ends.values()) - first * len(ends)
     for partition, end in ends.items():
@@ -207,6 +209,7 @@ async def _replay(
         await ledger.commit(outcome.changes)
         for fact in outcome.changes.facts:
             on_fact(fact)
+        # Drop cached state, to bound memory use.
         forget_touched(state, limits.EVENTS_CACHED)
         progress(state.next_offset)
         if state.next_offset - collected_at >= _COLLECTED_EVERY:

@@ -111,6 +111,7 @@ async def _back_up(
     config: Config, parent: Path, keys: Path | None, keep: int | None, step: Step, *, audited: bool
 ) -> BackupReport:
     DataDirectory.of(config).refuse_incomplete()
+    # The first directory gets the keys and the last gets the data. Without `keys`, they are the same.
     parents = list(dict.fromkeys([keys or parent, parent]))
     for directory in parents:
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -176,6 +177,7 @@ async def _copy_and_audit(
     targets = [(keys_directory if source.name == VAULT else directory) / source.name for source in sources]
     copy_databases(sources, targets, lambda done, total: step("Copying", done, total))
     copy_file(config.secrets.master_key_file, keys_directory / MASTER_KEY)
+    # Finished backups have timestamps ending in "Z" as names, so `max` finds the previous one.
     copy_uploads(data, directory, max(directory.parent.glob(f"*Z/{FILES}"), default=None))
     for mail in (data / "spool").rglob("*.eml"):
         copy = directory / mail.relative_to(data)

@@ -42,6 +42,7 @@ async def rebuild_checkpoint(
     decisions, facts = defaultdict[int, list[Decision]](list), defaultdict[object, list[bytes]](list)
     async with aclosing(source.rows()) as rows:
         async for table, row in rows:
+            # A fact's row begins (partition, seq, encoded fact), and a decision's row (partition, offset).
             if table == "facts":
                 facts[row[0]].append(cast(bytes, row[2]))
             elif table == "decisions" and cast(int, row[1]) < first_offset(log.generation):
@@ -56,6 +57,7 @@ async def rebuild_checkpoint(
             state.next_seq += sum(decision.facts for decision in batch)
             applied = [decode_fact(data) for data in facts[partition][head.next_seq - 1 : state.next_seq - 1]]
             for numbered in applied:
+                # Apply the fact to the partition's state.
                 evolve(state, numbered.fact)
                 on_fact(numbered)
             await target.commit(collect_changes(state, AUDIT_TERM, head.next_offset, "", batch, applied))

@@ -111,12 +111,14 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
             add(await examine_problems(config))
     if options.test_alerts:
         add(await send_test_alerts(config))
+    # A server that a restored one has replaced runs no services to check.
     if is_retired(config):
         return results
     url = options.url or (config.http.url() if config.clustered else config.http.local_url())
     is_serving = add(
         await asyncio.to_thread(_check_registration_service, url, {result.name for result in results})
     )
+    # A trial copy of a deployment must not contact payment providers.
     if not is_trial(config):
         add(await examine_payment_accounts(config))
     add(await examine_open_work(config))

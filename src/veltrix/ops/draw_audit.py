@@ -153,6 +153,7 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
     if draw is None:
         yield f"{registration_id} is an entry without a draw"
         return
+    # An entry that lapses when its turn comes still counts as a winner.
     is_lapsed_winner = fact.reason == LAPSED and registration_id in draw.undecided
     if fact.reason == DRAWN or is_lapsed_winner:
         yield from _check_turn(draw, registration, entry.place)

@@ -34,6 +34,7 @@ _LIST_LINE: Final = re.compile(rf"{_ENTRY.pattern}(?: {_SEATS})?|(?:removed|seat
 _RESULT_LINE: Final = re.compile(rf"{_ENTRY.pattern} (?:{'|'.join(EntryOutcome)})")
 _SHORT_ENTRY: Final = re.compile(r"([0-9A-HJKMNP-TV-Z]{4})[- ]?([0-9A-HJKMNP-TV-Z]{4})")
 _LOOKALIKES: Final = str.maketrans("OIL", "011")
+"""Corrects letters that people type for similar digits in a short entry id."""
 _GZIP: Final = b"\x1f\x8b"
 
 
@@ -200,6 +201,7 @@ def _check_winners(
         return "the results have other entries than the list"
     outcomes = {entry: EntryOutcome(outcome) for entry, outcome in map(str.split, results)}
     withdrawn = {entry for entry, outcome in outcomes.items() if outcome is EntryOutcome.WITHDRAWN}
+    # In version 3, withdrawn entries still count when the winners are computed.
     deferred = withdrawn if proof.protocol == protocol.VERSION_3 else set()
     remaining = (
         entry for entry in verification.order if outcomes[entry] not in protocol.SKIPPED or entry in deferred
@@ -240,6 +242,7 @@ def _list_fault(proof: DrawProof, lines: list[str]) -> str:
 
 
 def _round_fault(proof: DrawProof) -> str:
+    """Check that the right round of drand, the public randomness beacon, was chosen for the draw."""
     closed_ms, fixed_ms = time_ms(proof.closed_at), time_ms(proof.round_fixed_at)
     if closed_ms < time_ms(proof.closes_at):
         return "the list was fixed before the announced time"

@@ -95,6 +95,7 @@ class _DerivedJournal:
                 await self._add_move(relevant_facts[row.seq], row, row.row)
 
     async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
+        """Add a movement into or out of transit to the balance of its payment or legacy rebooking."""
         arrives, job = entry.from_pot is Pot.TRANSIT, ""
         if series := self._series.get(row.event):
             job = await self._rebookings.job_of(fact, series, arrives=arrives)
@@ -136,6 +137,7 @@ class JournalAudit:
         suspects = [transit for transit, amount_minor in derived.transit.items() if amount_minor]
         if not suspects:
             return []
+        # Money may be in transit while a job of its event is still scheduled.
         jobs = await self.documents.due(JOB, now_ms + limits.AUDIT_JOBS_DUE_MS, limits.AUDIT_JOBS_MAX)
         busy_events = {job.event for job in jobs}
         await derived.read(self.partitions, progress)

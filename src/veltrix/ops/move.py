@@ -106,14 +106,19 @@ class _Move:
     data: DataDirectory
     command: str
     step: Step
+    """The progress callback."""
     dump: Dump
+    """The reader of the source's database rows."""
     heads: list[Head]
+    """The position of each partition in the source's ledger."""
     log: SqliteLog
     ledger: SqliteLedger
     etcd: EtcdClient
     copy: LogCopy
+    """The writer that copies log records to Kafka."""
     target: KafkaLog
     platform: DatabaseImport
+    """The import into the cluster's main database. `vault` imports the encryption keys."""
     vault: DatabaseImport
     postgres: Postgres
     report: MoveReport
@@ -154,6 +159,7 @@ class _Move:
         if await self._moved_before():
             return self.report
         await self._check_target()
+        # `renumbered` converts the log's raw offsets to the offsets that the ledger uses.
         await self._audit("source", renumbered(self.log), self.ledger)
         if not self.report.passed:
             return self.report
@@ -201,11 +207,11 @@ class _Move:
         """Whether an earlier run completed the move. Raises `Mismatch` if another cluster has the data."""
         if (moved := self.data.moved) is None:
             return False
-        logs = await self.platform.logs()
-        if logs == [moved.log]:
+        target_log_ids = await self.platform.logs()
+        if target_log_ids == [moved.log]:
             self.data.mark_moved(replace(moved, complete=True))
             self.report.before = True
-        elif logs != [MOVING + self._identity]:
+        elif target_log_ids != [MOVING + self._identity]:
             self.data.refuse_moved()
         return self.report.before
 
@@ -214,9 +220,9 @@ class _Move:
         running = await self.etcd.run(self.etcd.list, Names(self.etcd.prefix).members)
         if running.entries:
             raise Mismatch(f"{len(running.entries)} process(es) of the cluster are running; stop them first")
-        logs = await self.platform.logs()
+        target_log_ids = await self.platform.logs()
         commands, facts = await self.copy.ends()
-        if logs == [MOVING + self._identity]:
+        if target_log_ids == [MOVING + self._identity]:
             self.report.resumed = True
         else:
             occupied = [*await self.platform.occupied(), *await self.vault.occupied()]

@@ -18,6 +18,7 @@ from veltrix.ports.payment_setup import Permission, is_permitted
 from veltrix.records.store import Record, RecordStore
 
 _PAGE: Final = "Organization → Payment"
+"""The console page on which organizers enter their provider's credentials."""
 
 
 async def examine_payment_accounts(config: Config) -> list[CheckResult]:
@@ -25,6 +26,7 @@ async def examine_payment_accounts(config: Config) -> list[CheckResult]:
     try:
         async with documents(config) as store:
             records = RecordStore(store, links_signer(config), SystemEntropy(), KIND, StoredProviderAccount)
+            # `due` is used here to list the accounts of all organizers.
             accounts = await records.due(SystemClock().now_ms(), limits.PAGE_MAX_ROWS)
     except PortError as error:
         return [skipped("payment accounts", str(error), "fix the data or PostgreSQL first")]

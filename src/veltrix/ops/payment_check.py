@@ -76,6 +76,7 @@ async def check_payments(
         if "event" in query and view is None:
             raise Problem("unknown_event")
         compared, items = 0, await open_items(stores)
+        # `due` is used here to list the accounts of all organizers.
         for record in await accounts.records.due(clock.now_ms(), limits.ORGANIZERS_CHECKED_MAX):
             organizer, account = record.document.organizer, record.value
             if account.provider not in providers or (view and view.event.organizer != organizer):

@@ -80,6 +80,7 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
         raise Unavailable(f"record {offset} of partition {partition} cannot be read now")
     entries = read_entries(records)
     last_error: Rejected | None = None
+    # If the ledger rejects the commit, retry with a reason that makes it omit the record's long texts.
     for stored_reason in quarantine_reasons(f"{BY_OPERATOR}: {reason}" if reason else BY_OPERATOR):
         state, quarantined = _state(log, head), {offset: stored_reason}
         await load_state(state, entries, ledger, quarantined)
@@ -111,7 +112,7 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
     """Open the log read-only, and the ledger read-only unless `write` is true."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_extra()  # fails unless the cluster's client libraries are installed
             from veltrix.adapters.postgres import PostgresLedger
             from veltrix.app.engines import (
                 ROLES,

@@ -47,7 +47,7 @@ async def audit(config: Config, step: Step) -> AuditReport:
     queries: Queries
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_extra()  # fails unless the cluster's client libraries are installed
             from veltrix.app.engines import open_for_audit
 
             log, postgres = await open_for_audit(config, stack)
@@ -130,7 +130,7 @@ async def opened_trace_stores(config: Config) -> AsyncIterator[tuple[Log, Querie
     """The log, ledger and deliveries for `veltrix trace`, and the signer that reads links and tokens."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_extra()  # fails unless the cluster's client libraries are installed
             from veltrix.adapters.postgres import PostgresNotices
             from veltrix.app.engines import AUDIT_ROLE, open_for_audit, open_postgres, shared_signer
 
@@ -154,7 +154,7 @@ async def api_keys(config: Config) -> AsyncIterator[Access]:
     """Open the store of API keys."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_extra()  # fails unless the cluster's client libraries are installed
             from veltrix.app.engines import opened_api_keys
 
             yield await opened_api_keys(config, stack)
@@ -170,7 +170,7 @@ async def members(config: Config) -> AsyncIterator[Members]:
     """Open the store of organizers' team members."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_extra()  # fails unless the cluster's client libraries are installed
             from veltrix.app.engines import opened_members
 
             yield await opened_members(config, stack)
@@ -186,7 +186,7 @@ async def documents(config: Config) -> AsyncIterator[Documents]:
     """Open the document store, which holds records outside the ledger, such as jobs and notes."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_extra()  # fails unless the cluster's client libraries are installed
             from veltrix.app.engines import opened_documents
 
             yield await opened_documents(config, stack)

@@ -87,7 +87,7 @@ async def _open_vault(
     config: Config, stack: AsyncExitStack, *, write: bool = False
 ) -> SqliteVault | PostgresVault:
     if config.clustered:
-        require_extra()
+        require_extra()  # fails unless the cluster's client libraries are installed
         from veltrix.adapters.postgres import PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 

@@ -212,6 +212,7 @@ class BrandingOperations:
         stored = StoredBranding(**fields)
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
+        # The contact address is shared with the invoice details, which only admins may change.
         may_change_invoices = not event and has_scope(request.organizer_key, Scope.ADMIN)
         if may_change_invoices and stored.contact not in ("", previous.contact):
             await self._brandings.share_contact(organizer, stored.contact)

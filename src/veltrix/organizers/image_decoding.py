@@ -18,6 +18,7 @@ from veltrix.domain import limits
 
 _FORMATS: Final = ("PNG", "JPEG", "WEBP", "AVIF", "TIFF", "GIF", "BMP")
 _COSTLY_FORMATS: Final = ("WEBP", "AVIF")
+"""The formats that are expensive to decode, and therefore have a lower pixel limit."""
 _HEIC_BRAND: Final = re.compile(rb"....ftyp(?:....){0,12}?he[iv][cxms]", re.DOTALL)
 _P3_TAG: Final = re.compile(rb"colrnclx\x00\x0c|\x00\x04cICP\x0c")
 """How HEIC, AVIF and PNG name Display P3 without a profile."""
@@ -114,6 +115,7 @@ def _check_size(size: tuple[int, int], *, costly: bool) -> None:
 
 
 def _downscale(decoded: _Decoded, max_size: tuple[int, ...]) -> Image.Image:
+    """Shrink the image strip by strip to about twice the target size, then resample it precisely."""
     width, height = decoded.size
     scale = max(1.0, width / max_size[0], height / max_size[1])
     factor = max(1, int(scale / 2))
@@ -163,6 +165,8 @@ def _display_p3() -> bytes:
     """Build an ICC profile for Display P3 by replacing the primaries of sRGB."""
     profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
     for tag, primary in _P3_PRIMARIES.items():
+        # In the ICC tag table, an offset follows the 4-byte tag. The data there has an 8-byte header,
+        # followed by three 16.16 fixed-point numbers.
         (offset,) = struct.unpack_from(">I", profile, profile.index(tag) + 4)
         struct.pack_into(">3i", profile, offset + 8, *(round(value * 65_536) for value in primary))
     return bytes(profile)

@@ -178,6 +178,7 @@ class ImageOperations:
             raise invalid_body(FieldFault("", code, {"width": _WIDTHS[use]})) from None
         with output:
             head = output.readline().decode("ascii").split()
+            # The first line is "format width height", or an error code with an optional limit.
             if len(head) < 3:
                 params = {"width": _WIDTHS[use], "most": "".join(head[1:])}
                 raise invalid_body(FieldFault("", head[0], params))

@@ -99,6 +99,7 @@ class LegalTextOperations:
         if faults := list(_validate(changes)):
             raise invalid_body(*faults)
         if any(change.text for change in changes.values()):  # release 0.7.0 has no page for it
+            # Legal texts belong to no event, so partition 0 shows whether the upgrade is complete.
             await self._gateway.require_rules(0, Since.LEGAL_TEXTS)
         links = {
             name: legal_path(organizer, name) if change.text else change.url

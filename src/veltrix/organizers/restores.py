@@ -105,6 +105,7 @@ class PauseOperations:
                 ):
                     raise Problem("unavailable").retry_after(1)
             await self.restores.resume(event, pause)
+        # An API key that is limited to some events cannot dismiss this organizer-wide task.
         if body.acknowledge and not key.events:
             await self.restores.acknowledge(key.organizer)
         return await self.read(key)

@@ -19,8 +19,10 @@ from veltrix.domain import limits
 from veltrix.outbound.addresses import AddressPolicy
 
 HAPPY_EYEBALLS_S: Final = 0.25
+"""The delay before the next address is tried in parallel (RFC 8305)."""
 
 AddrInfo = tuple[Any, Any, int, str, tuple[Any, ...]]
+"""A result of `socket.getaddrinfo`. `info[4][0]` is its IP address."""
 ResolveFunction = Callable[[str, int], Awaitable[list[AddrInfo]]]
 
 

@@ -236,6 +236,7 @@ class BookingPaymentOperations:
         )
         if await self._actions.was_requested(key, registration, idempotency_key):
             return reversal
+        # The payment may be split among dates that the buyer still holds and dates that they transferred.
         _, held, transferred = await self._actions.dates.order_occurrences(registration)
         shares = [
             line
@@ -249,6 +250,7 @@ class BookingPaymentOperations:
             raise reversal_problem(shares, -body.amount_minor)
         await self._submitter.gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         line = lines[registration.id]
+        # A reversed transfer from a bank statement returns to the review queue, to be assigned again.
         if is_imported_reference(line.payment.reference):
             await self._transfers.reopen(access.cached_event.event, line, -body.amount_minor, identity)
         return reversal

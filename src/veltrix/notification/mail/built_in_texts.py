@@ -51,6 +51,7 @@ _EVENT_VALUES: Final = frozenset(
         *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),
     }
 )
+"""The variables that are filled in after rendering, so their values are not in the cache key."""
 _RENDERED_MAX: Final = 1_024
 
 

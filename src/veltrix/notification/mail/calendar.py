@@ -35,7 +35,9 @@ from veltrix.ports.notification.previews import CalendarEntry
 PUBLISH: Final = "PUBLISH"
 
 _PERSONAL: Final = "X-VELTRIX-PERSONAL"
+"""A temporary property that marks where the recipient's lines are inserted."""
 _IN_MAILTO: Final = "@!$'*+=~"
+"""The punctuation that needs no escaping in a `mailto:` URI."""
 _PLAIN: Final = re.compile(r"[\w.~@-]+", re.ASCII)  # most addresses; `quote` is slow
 _ORGANIZER: Final = re.compile(rb"^ORGANIZER(?:[^\r]|\r\n )*\r\n", re.MULTILINE)
 _END: Final = b"END:VCALENDAR\r\n"
@@ -77,6 +79,7 @@ class Invite:
             event, locale, organizer, page_url, join_url, cancelled=method == CANCEL
         )
         before = _begin(method) + before
+        # Encode whole base64 lines of the common prefix once. The remainder is encoded per recipient.
         full_lines_size = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
         self._encoded, self._unencoded_tail = base64_lines(before[:full_lines_size]), before[full_lines_size:]
 
@@ -214,7 +217,7 @@ def _cached_event_lines(
 
 
 def folded(line: str) -> bytes:
-    """A content line folded to at most 75 bytes a line, with no character split, and its line break."""
+    """Fold a content line at 75 bytes without splitting a character, and append CRLF."""
     raw = line.encode("utf-8", "replace")
     if len(raw) <= _LINE_BYTES:
         return raw + b"\r\n"
@@ -222,6 +225,7 @@ def folded(line: str) -> bytes:
     free = _LINE_BYTES
     while raw:
         end = min(free, len(raw))
+        # Do not split before a UTF-8 continuation byte.
         while end < len(raw) and raw[end] & 0xC0 == 0x80:
             end -= 1
         pieces.append(raw[:end])

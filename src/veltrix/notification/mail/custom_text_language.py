@@ -20,6 +20,7 @@ from veltrix.domain.validation.event import Fault
 
 FILTERS: Final = frozenset({"upper", "lower", "title", "capitalize", "trim", "e", "escape"})
 _LOOP: Final = frozenset({"index", "index0", "first", "last", "length"})
+"""The attributes of Jinja2's `loop` variable that templates may use."""
 _VALUE_CHARS: Final = 500  # the assumed length of a value when the size of the output is estimated
 _COMPOUND: Final = (
     nodes.And,
@@ -47,6 +48,7 @@ _NAMES: Final[Mapping[type[nodes.Node], str]] = {
     nodes.Dict: "{…}",
     nodes.Test: "is …",
 }
+"""The names of unsupported constructs in error messages."""
 
 
 class TemplateFault(ValueError):

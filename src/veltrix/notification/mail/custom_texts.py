@@ -105,6 +105,7 @@ VARIABLES: Final = (
     Variable("registration", "The registration's id.", True),
     Variable("unsubscribe", "Where the reader says that they do not want such mails.", True),
 )
+"""The template variables: name, description, and whether the value differs by recipient."""
 TEMPLATE_VOCABULARY: Final = Vocabulary(
     frozenset(variable.name for variable in VARIABLES if not variable.personal),
     frozenset(variable.name for variable in VARIABLES if variable.personal),
@@ -125,6 +126,7 @@ _SAMPLE_STATUSES: Final = (
 _REJECTED: Final = re.compile(
     r"<\s*(script|iframe|object|embed|form|base|meta)\b|javascript:|\son[a-z]+\s*=", re.IGNORECASE
 )
+"""Active HTML content, which a custom text must not contain."""
 _LOCALE: Final = re.compile(r"[a-z]{2,8}(?:-[A-Za-z0-9]{1,8})*")
 
 
@@ -278,6 +280,7 @@ def check_kind_and_locale(draft: Draft) -> Iterator[TemplateFault]:
 
 def check_locale(draft: Draft) -> Iterator[TemplateFault]:
     """Yield an error if the draft's language tag is invalid."""
+    # The length limit comes from RFC 5646, 4.4.1.
     if not _LOCALE.fullmatch(draft.locale) or len(draft.locale) > 35:
         yield TemplateFault("locale", "mail_language", given=draft.locale[:64])
 

@@ -83,6 +83,7 @@ async def open_direct_mail(
     notification_settings: NotificationSettingsStore, secret_key: bytes, notice: Notice, sender: str
 ) -> Mail | NoMessage:
     """Return a notice's decrypted mail, or a `NoMessage` with the reason why it cannot be sent."""
+    # Read the notice's action, which is the first one after `seq - 1`.
     actions = await notification_settings.actions(notice.seq - 1, 1)
     if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.DIRECT_MAIL:
         return UNREADABLE

@@ -21,9 +21,11 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     registration, previous_holder = data.registration, data.previous_holder
     if not registration.invoices or data.is_for_attendee or data.notice.kind == NoticeKind.HANDED_OVER:
         return []
+    # After a ticket transfer, a previous holder gets only the invoices of their own purchase.
     order = order_of(registration) if previous_holder is None else previous_holder.order
     invoices = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
+    # `event_after` is set only if the change concerns the event itself.
     announces_order_change = kind.spec.source is Source.FACT and data.fact.event_after is None
     attached = [
         invoice for invoice in invoices if invoice.version == registration.version and announces_order_change

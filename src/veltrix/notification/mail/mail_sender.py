@@ -73,6 +73,7 @@ class MailSender:
             else:
                 correctly_routed.append(claim)
         moved = router and await router.reroute(dict.fromkeys(organizers_to_reroute))
+        # Retry at once (0 ms) if the mails were rerouted, and otherwise after the default backoff (None).
         requeue = NoMessage(NoticeStatus.PENDING, "its mail account changed", 0 if moved else None)
         loaded = await self._load(correctly_routed)
         contents = [loaded.get(notice.id, requeue) for notice in notices]
@@ -151,6 +152,7 @@ class MailSender:
             files_or_wait_s = self.attachments.find(
                 notice.id, data.event, data.registration, invoices, language
             )
+            # The PDFs are still being rendered, so the mail is requeued.
             if isinstance(files_or_wait_s, float):
                 return NoMessage(
                     NoticeStatus.PENDING, "its invoice is being drawn", round(files_or_wait_s * 1000)

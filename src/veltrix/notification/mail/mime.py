@@ -23,6 +23,7 @@ from veltrix.formatting.sanitizing import composed, is_right_to_left, sanitize_l
 LINE_MAX_CHARS: Final = 76  # RFC 2045, 6.7 (5): an encoded line, without its CRLF
 SOFT_BREAK: Final = "=\r\n"
 BASE64_LINE_BYTES: Final = 57
+"""The number of input bytes that fill one base64 line of 76 characters."""
 
 # A blank is a placeholder for a personal value: a name between these two private-use characters, which no
 # other text may contain.
@@ -31,7 +32,9 @@ CLOSE: Final = "\ue001"
 _BLANK: Final = re.compile(f"{OPEN}([a-z_]+){CLOSE}")
 
 _PLAIN_QP: Final = re.compile(r"[!-<>-~](?:[ -<>-~]{0,70}[!-<>-~])?")
+"""A short line that quoted-printable encoding leaves unchanged."""
 _SAME_IN_BOTH: Final = re.compile(r"[!#-%(-;?-~](?:[ !#-%(-;?-~]{0,70}[!#-%(-;?-~])?")
+"""A short line that needs neither quoted-printable encoding nor HTML escaping."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -67,6 +70,7 @@ def _breakable(value: Encoded) -> Encoded:
     text, first, last = value
     if (first if last is None else last) < LINE_MAX_CHARS:
         return value
+    # Keep a final escape sequence (`=XX`) in one piece.
     split_at = -3 if text[-3] == "=" else -1
     return measured(f"{text[:split_at]}{SOFT_BREAK}{text[split_at:]}")
 
@@ -175,6 +179,7 @@ def encoded_words(text: str) -> str:
     rest = text.encode("utf-8", "replace")
     while rest:
         end = min(_WORD_BYTES if words else _FIRST_WORD_BYTES, len(rest))
+        # Do not split before a UTF-8 continuation byte.
         while end < len(rest) and rest[end] & 0xC0 == 0x80:
             end -= 1
         words.append(f"=?utf-8?b?{base64.b64encode(rest[:end]).decode('ascii')}?=")
@@ -196,6 +201,7 @@ def mailbox(name: str, addr: str) -> str:
     if not display_name:
         return addr
     last_line_length = len(display_name) - display_name.rfind("\n") - 1
+    # 66 characters leave room on the line for the header's name and the angle brackets.
     return f"{display_name}\r\n <{addr}>" if last_line_length + len(addr) > 66 else f"{display_name} <{addr}>"
 
 

@@ -134,6 +134,7 @@ class Variant(NamedTuple):
     """The time of the reader's tickets, if they are valid only for slots or for cancelled days."""
     slot_cancelled: bool = False
     needs_slot: bool = False
+    """Whether a slot's cancellation has left the ticket without a required slot."""
     days_cancelled: bool = False
     lapsed: bool = False
     moved_slots: tuple[str, ...] = ()
@@ -148,11 +149,14 @@ class Variant(NamedTuple):
     approved: bool = False
     has_decline_note: bool = False
     has_declined: bool = False
+    """Whether the recipient has declined an invitation."""
     provisional: bool = False
     """Whether the order needs confirmation through this mail, or has expired unconfirmed."""
     was_application: bool = False
+    """Whether the expired order was an approved application."""
     is_donation: bool = False
     suspicious: bool = False
+    """Whether the order was flagged as suspicious, and needs confirmation or has ended for that reason."""
     is_late: bool = False
     """Whether the recipient's entry is missing from the draw's list. `entries` is the size of that list."""
     entries: int = 0
@@ -197,6 +201,7 @@ class PersonalValues:
     file_urls: Sequence[str] = ()
     """The download URL of each attachment in `files`."""
     missing_files: str = ""
+    """The text that asks the recipient to upload missing files, or empty."""
     decline_note: str = ""
     entry_id: str = ""
     """The id of the recipient's entry in a draw."""
@@ -230,6 +235,7 @@ class PreparedTemplate:
         self._kind = variant.kind
         self._is_custom = custom is not None
         self._fmt = Formatter(self.language, variant.today_ms, read_later=True)
+        # Only mails with a category can be unsubscribed from.
         self._optional = bool(variant.kind.spec.category)
         self._lines = TicketLines(  # only the contact sees prices
             texts,
@@ -487,6 +493,7 @@ class PreparedTemplate:
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
         plain["deadline"], html["deadline"] = encode_plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
         headers, subject = self._headers, self._text.subject
+        # The subject still contains a blank, for the recipient's amount.
         if mime.OPEN in subject:
             headers = common_headers(mime.filled(subject, {"amount": amount}), self._text_language)
         to, unsubscribe = mime.mailbox(name, personal.email), personal.unsubscribe if self._optional else ""
@@ -565,6 +572,7 @@ class PreparedTemplate:
         if balance is not None:
             self._lines.payment(above, balance, personal.notice, pictures)
         if layout.tickets and not layout.codes:
+            # Omit the ticket codes, which the field `ticket` holds.
             tickets = [ticket._replace(ticket="") for ticket in tickets]
             self._lines.tickets(below, tickets, personal.notice, pictures)
         if balance is not None and balance.has_money:

@@ -141,6 +141,8 @@ class TemplatePreviews:
         branding: Branding = NO_BRANDING,
     ) -> MailPreview:
         """Render an organizer's message as the contact of `registration` would receive it."""
+        # Build a stand-in notice with sequence number 0, under which `MessageTexts.of` caches the drafts.
+        # `registration.box` is the contact's encrypted personal data.
         notice = Notice(
             *("ntc_sample", event.organizer, event.id, MESSAGE_PARTITION, 0, NoticeKind.MESSAGE.value),
             *(registration.id, registration.person, "", registration.box.key_id, _SAMPLE_TIME_MS),

@@ -231,6 +231,7 @@ class Renderer:
 
     def _unsubscribe_url(self, notice: Notice, email: str) -> str:
         """Return the recipient's unsubscribe URL, or an empty string if this mail has none."""
+        # The category of mail that the link unsubscribes from.
         category = choice_in(notice.kind)
         canonical = canonical_email(email) if category else None
         if canonical is None:
@@ -320,6 +321,7 @@ class Renderer:
         )
 
     def _calendar_entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
+        # `skipped` keeps the sequence rising after a restore from backup; see `calendar.py`.
         uid, sequence = data.registration.id, data.seq + data.skipped
         if ticket_number is not None:
             uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
@@ -374,6 +376,7 @@ def _variant(
         variant = variant._replace(
             approved=data.fact.reason == APPROVED, has_decline_note=bool(person.decline_note)
         )
+    # The registration takes part in a draw (ticket lottery).
     if registration.entry:
         draw = data.event.draw
         variant = variant._replace(
@@ -389,6 +392,7 @@ def _variant(
         variant = variant._replace(provisional=True, suspicious=was_asked_to_confirm(registration))
     if data.fact.reason == SUSPICIOUS and kind is NoticeKind.CANCELLED:
         variant = variant._replace(suspicious=True)
+    # The registration was booked with a pass for several visits.
     if registration.visit:
         variant = variant._replace(
             by_card=True, visit_back=not single and _is_pass_visit_returned(data, kind)

@@ -40,7 +40,9 @@ from veltrix.texts import texts
 
 _ROWS_MAX: Final = 500  # size limit of each cache of rendered lines
 _MAIN_AMOUNTS: Final = ("refunded", "at_door", "due", "refund", "undecided")
+"""The labels of the amounts that a mail can highlight, in order of priority."""
 _SAME_AMOUNTS: Final = {"kept": ("kept", "kept_part", "retained"), "refunded": ("refunded", "returned")}
+"""For the label of a highlighted amount, the labels of the sums that may repeat that amount."""
 RELATED: Final = "=_veltrix_related"
 """The boundary between the HTML and its pictures. It does not occur in quoted-printable text."""
 
@@ -396,6 +398,7 @@ class TicketLines:
             lines.add(self._texts.file(self._language), title=clean(file.title), url=url)
 
     def _addons(self, addons: Sequence[AddOnLine]) -> tuple[str, str]:
+        # `addon[:4]` is the ticket type, price, currency and status label, as in `_Row`.
         rows = [
             self._cached(
                 _Row(*addon[:4], named=False, ticketed=False, full_minor=addon.full_minor, addon=True)

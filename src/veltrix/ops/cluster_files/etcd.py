@@ -32,7 +32,11 @@ class EtcdMember:
 def flags(
     member: EtcdMember, members: Sequence[EtcdMember], token: str, tls: Tls | None = None, listen: str = ""
 ) -> dict[str, str]:
-    """Return a member's settings by the names of their flags."""
+    """Return a member's settings by the names of their flags.
+
+    `token` identifies the cluster at its first start. `listen` is the address to bind instead of the member's
+    host.
+    """
     scheme = "https" if tls else "http"
     settings = {
         "name": member.name,

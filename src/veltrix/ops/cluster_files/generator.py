@@ -26,6 +26,7 @@ from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node, Topology
 
 PARTITIONS: Final = 12
 OWNER: Final = "veltrix_owner"
+"""The PostgreSQL role that owns the schema."""
 OPERATOR_SECRETS: Final = (AUTHORITY_FILE, IDENTITY_FILE, "passwords.toml", "etcd-users.sh")
 """The files that the operator of a secured cluster has beside `veltrix.toml`."""
 TEMPLATES: Final = Environment(  # noqa: S701 - configuration files are not HTML
@@ -119,6 +120,7 @@ class Generator:
         }
 
     def service_files(self, node: Node, overrides: Settings) -> Files:
+        # A service has exactly one port, which is named after its configuration section.
         ((section, port),) = node.ports.items()
         node_settings = {
             section: {"host": node.address, "port": port},

@@ -96,4 +96,5 @@ def security(node: KafkaNode, tls: Tls, listen: str) -> dict[str, str]:
 
 
 def cluster_id(identity: str) -> str:
+    """Return the cluster's id, padded to the 22 characters of a Kafka UUID."""
     return f"Veltrix-{identity}".ljust(22, "A")

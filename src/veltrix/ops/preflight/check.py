@@ -58,6 +58,7 @@ def _open_file_limit(config: Config) -> int:
     try:
         pid = int((config.data.directory / "lock").read_text("utf-8").split()[0])
         lines = Path(f"/proc/{pid}/limits").read_text("utf-8").splitlines()
+        # The line reads "Max open files <soft> <hard> files".
         (hard_limit,) = [line.split()[4] for line in lines if line.startswith("Max open files")]
         return int(hard_limit)
     except (OSError, ValueError, IndexError):

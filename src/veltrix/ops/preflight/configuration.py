@@ -27,6 +27,7 @@ LEADER_ELECTION_S: Final = 6.0
 FAILOVER_S: Final = 20.0
 """Time until Patroni promotes a new primary."""
 SPARE_FILES: Final = 1_000
+"""The file descriptors that a process needs besides those of waiting requests and streams."""
 
 
 def remote_endpoints(endpoints: Iterable[str]) -> list[str]:

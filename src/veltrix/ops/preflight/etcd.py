@@ -136,6 +136,7 @@ def patroni_of(inspection: Inspection, hosts: tuple[str, ...]) -> Patroni | None
     """The Patroni cluster of these hosts; None if etcd has none."""
     scopes: dict[str, dict[str, Any]] = {}
     for key, value in (inspection.patroni or {}).items():
+        # Patroni's keys have the form /<namespace>/<scope>/<name>.
         _, _, rest = key.strip("/").partition("/")
         scope, _, name = rest.partition("/")
         try:

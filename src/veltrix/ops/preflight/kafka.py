@@ -36,10 +36,12 @@ _SETTING_RISKS: Final = {
         "acknowledged registrations are lost if one broker's disk fails",
     ),
 }
+"""The finding's code and the consequence for each topic setting that can be unsafe."""
 
 
 def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> Iterator[Finding]:
     """Check the brokers and the topics."""
+    # `silent` lists the bootstrap servers that did not respond.
     for address, reason in cluster.silent:
         yield danger(
             "kafka_unreachable",

@@ -57,18 +57,23 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
             state = replace(state, erasures=later_erasures(staging / LOG, latest))
         _download_other_databases(litestream, staging, step)
         _refuse_damaged(data, staging)
+        # The vault stores a value derived from the master key, by which a wrong key is detected.
         if master_key_mark(staging / VAULT) != derive(key, "mark"):
             raise Mismatch("this is not the master key of the replica; give the key that was saved with it")
         if create_master_key(data.key_file, key) != key:
             raise Mismatch(f"{data.key_file} is another key than the replica's; move it away")
+        # The operator supplied the master key, so a copy of it exists elsewhere.
         data.note_key_saved()
+        # The marker keeps the services from starting until the restore is complete.
         data.mark(state)
         for stale in data.path.glob("[!.]*.db*"):
             stale.unlink()
         for name in litestream.files:
             (staging / name).rename(data.path / name).chmod(0o600)
         download_uploads(replica, data.path, step)
-        Claim(sessions[-1]).save(data.path)  # the new generation must be greater, whatever the clock says
+        # Record the latest replication session, so that the next generation is greater even if the clock is
+        # wrong.
+        Claim(sessions[-1]).save(data.path)
         data.mark(replace(state, copied=True))
 
 

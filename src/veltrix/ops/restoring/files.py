@@ -35,6 +35,7 @@ from veltrix.ports.errors import Mismatch
 async def replace_files(config: Config) -> dict[str, str]:
     """Replace unusable databases, and return the action taken per file. Old files are renamed."""
     data, actions = DataDirectory.of(config), {}
+    # A server is retired once a restored server has replaced it.
     refuse_retired(data)
     data.refuse_unusable()
     data.refuse_lost_files()
@@ -42,6 +43,7 @@ async def replace_files(config: Config) -> dict[str, str]:
         *_, generation = single_row(data.log, "identity") or (0,)
         is_replayable = generation == 0
         rebuildable = ["journal.db", "coordinator.db", *(["ledger.db"] if is_replayable else [])]
+        # `restoring` is the marker of an unfinished restore, which `data.mark` writes.
         state = data.restoring
         is_from_backup = state is not None and bool(state.backup)
         for name in (*SIDE_DATABASES, *rebuildable):
@@ -78,8 +80,8 @@ def _fetch_uploads(config: Config) -> None:
 
 
 def _latest_backup(directory: Path) -> Path | None:
-    note = directory / LATEST_BACKUP
-    return Path(note.read_text("utf-8").strip()) if note.is_file() else None
+    pointer_file = directory / LATEST_BACKUP
+    return Path(pointer_file.read_text("utf-8").strip()) if pointer_file.is_file() else None
 
 
 async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, Path]]) -> str:

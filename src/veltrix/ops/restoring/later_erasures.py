@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from veltrix.organizers.privacy.data_subject import DataSubject
 
 _END_ID: Final = 2**63 - 1
+"""SQLite's largest row id."""
 
 
 def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:

@@ -39,6 +39,7 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
     queries, restore = base.ports.queries, await restores.last()
     assert restore is not None, "the precautions come first"
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
+        # Create the console task that tells the organizer which period was lost.
         await restores.announce(organizer, restore)
         pages = event_pages(queries, organizer, limits.PAGE_MAX_ROWS)
         events = [view.event async for page in pages for view in page]

@@ -109,6 +109,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
         for view in views:
             event = view.event
             events_by_organizer.setdefault(event.organizer, []).append(event.id)
+            # The event existed before the restore, but has not started a new number range for it.
             if event.created_ms < restore.restored_ms != view.counters.restored_ms:
                 items.append(
                     event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN_REMEDY)

@@ -55,15 +55,15 @@ class _Backup:
             raise Mismatch(
                 f"there is no backup {self.directory}; check the path, and whether its disk is mounted"
             )
-        finished = self.directory / MANIFEST_FILE
-        if self.directory.name.endswith(INCOMPLETE) or not finished.is_file():
+        manifest_file = self.directory / MANIFEST_FILE
+        if self.directory.name.endswith(INCOMPLETE) or not manifest_file.is_file():
             nested = sorted(manifest.parent.name for manifest in self.directory.glob(f"*/{MANIFEST_FILE}"))
             choice = f"choose one of those in it, such as {nested[-1]}" if nested else "choose another"
             raise Mismatch(f"{self.directory} is not a complete backup: it has no {MANIFEST_FILE}; {choice}")
         try:
-            sizes = msgspec.json.decode(finished.read_bytes(), type=_BackupManifest).files
+            sizes = msgspec.json.decode(manifest_file.read_bytes(), type=_BackupManifest).files
         except msgspec.DecodeError:
-            raise Mismatch(f"{finished} is damaged; choose another backup") from None
+            raise Mismatch(f"{manifest_file} is damaged; choose another backup") from None
         for name in (VAULT, MASTER_KEY):
             if not (self.keys / name).is_file():
                 raise Mismatch(f"{self.keys / name} is missing; name the directory that has it with --keys")
@@ -96,7 +96,7 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
     try:
         _check_target(data, backup)
     except Mismatch:
-        with DataDirectoryLock(data.path):  # refused, if the platform runs: it must be stopped first
+        with DataDirectoryLock(data.path):  # if Veltrix is running, raise the lock's error instead
             raise
     with DataDirectoryLock(data.path):
         _check_target(data, backup)  # again, now that nobody else writes there
@@ -118,6 +118,7 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
             except OSError as error:
                 raise Unavailable(f"{backup.directory / 'spool'} cannot be copied: {error}") from error
         record_latest_backup(data.path, backup.directory)
+        # The master key came from the backup, so a copy of it exists elsewhere.
         data.note_key_saved()
         data.mark(Restoring(backup.state.backup, backup.state.keys, copied=True))
 

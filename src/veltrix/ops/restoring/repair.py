@@ -136,6 +136,7 @@ class ComparingFeed:
     compared: int = 0
     mismatch: str = ""
     _tails: dict[int, int] = field(default_factory=dict)
+    """The sequence number of the last fact published before the restore, by partition."""
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
         known = self.published.get(partition, {})
@@ -162,18 +163,22 @@ class ComparingFeed:
 
 
 async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> RestoreReport:
-    """Decide missing commands, repeat erasures, and hold notices. If it passes, `run_steps` follows."""
+    """Replay missing commands, repeat erasures, and hold notices. On success, `run_steps` must follow.
+
+    `step` is a progress callback. `older_notices` means that the notice store is known to be outdated, so the
+    notices of every partition are held.
+    """
     log = renumbered(stores.log)
     report = RestoreReport(generation=stores.log.identity.generation)
-    before = {partition: await stores.ledger.head(partition) for partition in stores.partitions}
-    planned = {partition: await stores.notices.position(partition) for partition in stores.partitions}
-    ledger_seqs = {partition: head.next_seq - 1 if head else 0 for partition, head in before.items()}
+    heads_before = {partition: await stores.ledger.head(partition) for partition in stores.partitions}
+    planned_seqs = {partition: await stores.notices.position(partition) for partition in stores.partitions}
+    ledger_seqs = {partition: head.next_seq - 1 if head else 0 for partition, head in heads_before.items()}
     feed_seqs = {partition: await stores.feed.last_seq(partition) for partition in stores.partitions}
     # A notice store that is ahead of the ledger was not rolled back, so it still knows what was sent.
     partitions_to_hold = [
         partition
         for partition in stores.partitions
-        if older_notices or planned[partition] <= ledger_seqs[partition]
+        if older_notices or planned_seqs[partition] <= ledger_seqs[partition]
     ]
     for partition in partitions_to_hold:
         report.held += await stores.notices.hold(partition, max(ledger_seqs[partition], feed_seqs[partition]))
@@ -184,10 +189,10 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
     }
     feed = ComparingFeed(stores.feed, published)
     async with _processing(stores, log, feed, MemoryReplies()) as service:
-        after = await _wait_until_decided(service, step, lambda: feed.mismatch)
+        heads_after = await _wait_until_decided(service, step, lambda: feed.mismatch)
     report.compared = feed.compared
-    for partition, head in after.items():
-        previous_head = before[partition]
+    for partition, head in heads_after.items():
+        previous_head = heads_before[partition]
         report.decided[partition] = head.next_offset - (previous_head.next_offset if previous_head else 0)
         if head.next_seq <= feed_seqs[partition]:
             report.reason = (
@@ -196,7 +201,7 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
             )
         if partition in partitions_to_hold:
             report.held += await stores.notices.hold(partition, head.next_seq - 1)
-            report.unplanned += max(0, head.next_seq - 1 - planned[partition])
+            report.unplanned += max(0, head.next_seq - 1 - planned_seqs[partition])
     report.erasures = await repeat_erasures(stores, step)
     report.held = await stores.notices.held()
     await audit_stores(stores, report, step)
@@ -249,7 +254,10 @@ async def _processing(
 async def _wait_until_decided(
     service: ProcessingService, step: Step, mismatch: Callable[[], str] = str
 ) -> dict[int, Head]:
-    """Wait until each partition is decided to its present end."""
+    """Wait until each partition has processed its whole log, and return the partitions' positions.
+
+    `mismatch` returns an error message that aborts the wait, or an empty string.
+    """
     log, clock = service.log, service.clock
     ends = {partition: (await log.bounds(partition))[1] for partition in range(log.identity.partitions)}
     last_position, total, since_s = -1, sum(ends.values()), clock.monotonic_s()

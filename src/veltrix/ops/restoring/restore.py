@@ -230,6 +230,7 @@ async def _finish(
     report.open_items = await unreadable_data(config)
     if report.open_items and config.clustered:
         await replace_hash_keys(config)
+    # A trial restore runs on an isolated copy, and must not contact payment providers.
     if is_trial(config):
         steps = [run for run in steps if run is not take_over_payments]
     await run_steps(stores, _sessions(config), report, step, [*steps, partial(review_orders, stores, report)])
@@ -252,9 +253,11 @@ async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> R
         if not report.can_start:
             return report
         await asyncio.to_thread(check_files, data.path)
+        # Delete the notices about lost changes, and skip the key ids that the lost server may have used.
         align_notices(data.path, is_outdated="notices.db" in outdated)
         skip_key_ids(data.path)
         if not is_trial(config):
+            # The new replication generation makes this server supersede the old one.
             begin_generation(data.path, await _log_time_ms(stores))
         steps: list[RestoreStep] = [
             *_steps(state.pause_sales),

@@ -40,6 +40,7 @@ async def session_on(
 ) -> AsyncIterator[RestoreSession]:
     base = Foundation(externals, settings)
     await base.submitter.gateway.start()
+    # The sweep wakes callers that wait for a command whose reply was lost.
     sweep = asyncio.create_task(base.submitter.gateway.sweep(), name="restore/sweep")
     try:
         yield RestoreSession(base, Features(base), progress, rules_version)

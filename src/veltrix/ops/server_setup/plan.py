@@ -81,6 +81,7 @@ def plan(
     yield _command("systemctl daemon-reload")
     yield _command("systemctl enable --now veltrix-backup.timer")
     yield _command("systemctl enable veltrix")
+    # Restart if the configuration is newer than the running service's lock file.
     is_current = not settings.added and not _is_newer(SYSTEM_FILE, config.data.directory / "lock")
     yield _command(f"systemctl {'start' if is_current else 'restart'} veltrix")
     if not (config.data.directory / LATEST_BACKUP).exists():
@@ -121,6 +122,7 @@ def _proxy_steps(config: Config) -> Iterator[Step]:
     text = (_SHARED / "proxies/Caddyfile").read_text("utf-8").replace("tickets.example.org", domain)
     text = text.replace("127.0.0.1:8080", urlsplit(config.http.local_url()).netloc)
     content = _CADDYFILE.read_bytes() if _CADDYFILE.exists() else b""
+    # dpkg lists the checksum of the package's default Caddyfile, which is safe to replace.
     if not content or md5(content, usedforsecurity=False).hexdigest() in _package_status("caddy"):
         yield Step(f"Write {_CADDYFILE} for {domain}", partial(_write, _CADDYFILE, text))
     elif content != text.encode():
@@ -132,6 +134,7 @@ def _proxy_steps(config: Config) -> Iterator[Step]:
 
 
 def _refuse_empty_machine() -> None:
+    """Raise an error if this machine has no data although the replica has, and needs a restore first."""
     config = load(SYSTEM_FILE).config
     with closing(replica_of(config)) as replica:
         refuse_empty_machine(DataDirectory.of(config), replica)

@@ -430,13 +430,15 @@ class BulkActions:
                 if repeated or _add_to_preview(
                     params, progress, cached_event.event, registration, unsent, day
                 ):
+                    # Waitlisted orders go first, so that none is promoted to a freed seat.
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
                     candidates.append((goes_last, registration.id, registration.version))
-            await context.give_way()
+            await context.give_way()  # let waiting requests run
         selection = [
             (registration_id, version)
             for _, registration_id, version in sorted(candidates, key=lambda candidate: candidate[0])
         ]
+        # `claim` is the id of the job's lease. It separates this selection from an interrupted run's.
         now_ms, claim = self._ports.clock.now_ms(), context.job.claim
         expires_ms = now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS
         for start in range(0, len(selection), _SELECTION_PART_SIZE):
@@ -482,7 +484,7 @@ class BulkActions:
         chunk: list[tuple[str, int, Registration | None]] = []
         for registration_id, version in part.value[done % _SELECTION_PART_SIZE :][: limits.JOB_CHUNK]:
             if len(chunk) % _PAGE_SIZE == _PAGE_SIZE - 1:
-                await context.give_way()
+                await context.give_way()  # let waiting requests run
             current = await self._ports.queries.registration(registration_id)
             unchanged = current is not None and (
                 current.version == version or _ignores_version(context.params)

@@ -152,6 +152,7 @@ class DayOperations:
             EventStatus.ENDED,
         ):  # the decider refuses these
             spec = self._validated(cached_event.event, command)
+            # Keep the check-in staff's links valid until the event's new end.
             await self._helper_links.keep_links(cached_event.event, spec.ends_ms())
             if isinstance(command, CancelDay) and _needs_cancellation_job(
                 cached_event.event.spec, command.day
@@ -165,6 +166,7 @@ class DayOperations:
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
     def _validated(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
+        """Return the event's spec after the command. Raises `Problem` if the change is invalid."""
         result = with_changed_day(event.spec, command, self._clock.now_ms())
         if isinstance(result, Fault):
             raise invalid_body(FieldFault(_JSON_POINTERS.get(result.field, ""), result.code, result.params))
@@ -188,6 +190,7 @@ class DayOperations:
         cached_event, day = await self._load(request)
         event, impact = cached_event.event, DayImpact(0, None, 0, 0, 0, 0, 0)
         if not day.cancelled:
+            # Preview the day as if it were cancelled with a refund for all orders.
             day = replace(day, refund=DayRefund(limits.CLOCK_MAX_MS, follows_slots=True))
         notified = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
         async for registration in rows_of(registration_pages(self._queries, notified, _PAGE_SIZE)):
@@ -207,12 +210,12 @@ class DayOperations:
         problems=("unknown_event",),
     )
     async def cancellation_impact(self, event: Event) -> CancellationImpact:
-        before = event
+        current_event = event
         if event.status is not EventStatus.CANCELLED:
             event = replace(event, status=EventStatus.CANCELLED, changed_ms=self._clock.now_ms())
-        coming = event.spec.coming_days(event.changed_ms)
-        has_begun = 0 < len(coming) < len(event.spec.scheduled_days())
-        impact = CancellationImpact(coming[0].key if has_begun else None, 0, 0, 0, 0, 0, 0)
+        remaining_days = event.spec.coming_days(event.changed_ms)
+        has_begun = 0 < len(remaining_days) < len(event.spec.scheduled_days())
+        impact = CancellationImpact(remaining_days[0].key if has_begun else None, 0, 0, 0, 0, 0, 0)
         unsent = await self._refund_problems.unsent(event.organizer)
         async for registration in rows_of(
             registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)
@@ -227,7 +230,7 @@ class DayOperations:
             impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in registration.tickets())
             impact.unused_refund_minor += remainder_refund_minor(event, registration, "")
             if registration.account and registration.account.disputes and is_cancelled_midway(event):
-                statement = statement_of(before, registration)
+                statement = statement_of(current_event, registration)
                 impact.written_off_minor += min(statement.due_minor, statement.charged_back_minor)
             if elsewhere_minor := elsewhere_refund_minor(event, registration):
                 impact.elsewhere_minor += elsewhere_minor
@@ -261,6 +264,7 @@ class DayOperations:
         day = None if view is None else view.event.spec.day(day_key)
         if view is None or day is None or day.refund is None:  # the cancellation was refused
             return None
+        # Let waiting requests run before this background work.
         await context.give_way()
         page = await self._queries.registrations(Filter(context.event, ACTIVE), progress.after, _PAGE_SIZE)
         if not page:

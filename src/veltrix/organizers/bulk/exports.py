@@ -110,6 +110,7 @@ class ExportJobs:
         self, request: HttpRequest, key: ApiKey, body: ExportBody, cached_event: CachedEvent
     ) -> Created[JobOut]:
         people_query(self._signer, cached_event.event, body.people)  # validates the filter
+        # `once` is an idempotency key: a retried request gets the same job.
         started = await self._jobs.start(
             key, self.job_kind, body,
             event=cached_event.event.id, once=request.recorded_key, language=request.language,
@@ -128,6 +129,7 @@ class ExportJobs:
             async for page in read_registrations(self._queries, context.event, ids):
                 yield page
                 context.job.done += len(page)
+                # Let waiting requests run before the next page.
                 await context.give_way()
 
         metadata_keys = body.metadata or []

@@ -24,6 +24,7 @@ from veltrix.web.requests import Created, HttpRequest, created_response
 from veltrix.web.signatures import Query
 
 _POSITION: Final = re.compile(r"(\d{1,18})\.(job_[0-9a-f]{32})")
+"""The content of a page cursor: the creation time and the id of the previous page's last job."""
 
 
 class JobFile(msgspec.Struct):

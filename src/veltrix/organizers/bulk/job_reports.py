@@ -173,6 +173,7 @@ class JobReports:
         """Clear the report and the job's counts, for a step that starts over."""
         context.job.done, context.job.counts = 0, {}
         progress = context.progress
+        # `job.claim` identifies this run of the job, so the parts of an earlier run are ignored.
         progress.report_rows, progress.report_parts, progress.report_name = [], 0, context.job.claim
         progress.people_files = []
 

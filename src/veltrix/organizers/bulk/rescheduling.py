@@ -123,6 +123,7 @@ class RescheduleOperations:
     ) -> JsonResponse[EventOut]:
         route, event = f"POST {_PATH}", cached_event.event
         identity, content = self._submitter.request(request, route), fingerprint_content((route,), body)
+        # A retried request gets the result of its first attempt.
         if earlier := await self._submitter.gateway.first_decision(
             self._submitter.command_id(identity, cached_event), cached_event.hashes.request(content)
         ):
@@ -138,6 +139,7 @@ class RescheduleOperations:
             silent=not (body.notify and _concerns_tickets(event.spec, spec)) or UNSET,
             rescheduling=Rescheduling(body.revalidate_tickets, body.reopen),
         )
+        # Keep the check-in staff's links valid until the event's new end.
         await self._helper_links.keep_links(event, spec.ends_ms())
         if spec != event.spec and event.status is not EventStatus.DRAFT:
             await self._jobs.start(
@@ -168,10 +170,12 @@ class RescheduleOperations:
         is_refundable = (
             spec.payment and spec.starts_local != old.starts_local and _concerns_tickets(old, spec)
         )
+        # A full refund is offered only if the event has at least one registration.
         if body.full_refund and is_refundable and await self._queries.registrations(Filter(event.id), -1, 1):
             offer = with_full_refund(spec, now_ms).full_refund
             if offer and offer != old.full_refund:
-                spec = replace(spec, full_refund=replace(offer, before_ms=0))  # the decider sets log time
+                # The 0 is replaced by the command's time when the command is processed.
+                spec = replace(spec, full_refund=replace(offer, before_ms=0))
         return spec
 
     @Operation(
@@ -211,6 +215,7 @@ class RescheduleOperations:
             sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old)),
         )
         if spec.starts_local != old.starts_local:
+            # `returning` means that buyers may cancel their own tickets.
             hours = {step.hours for step in spec.refund_steps} | {spec.returning_until}
             impact.cancellation_deadlines = len(hours - {None}) if spec.returning else 0
             impact.reminders = sum(due_ms > now_ms for due_ms in spec.reminders_ms())
@@ -246,6 +251,7 @@ class RescheduleOperations:
         waiting.
         """
         progress = context.progress
+        # Let waiting requests run before this background work.
         await context.give_way()
         await self._queries.barrier()  # a stale read would miss the last check-ins
         cached_event = await self._event_cache.latest(context.event)

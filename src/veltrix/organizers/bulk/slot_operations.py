@@ -97,6 +97,7 @@ class SlotOperations:
     async def bookings(self, query: Query, event: Event) -> SlotBookingPage:
         limit = page_size(query)
         after = parse_cursor(query, "slots", event.id, int) or 0
+        # Start at the cursor's own registration (hence `- 1`), which may have further tickets.
         registrations = await self._queries.registrations(
             Filter(event.id, ACTIVE), after // _TICKET_NUMBERS - 1, limit + 1
         )
@@ -137,6 +138,7 @@ class SlotOperations:
         problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED),
     )
     async def cancel(self, request: HttpRequest, body: CancelSlotsBody, event: Event) -> SlotList:
+        # The slots of a cancelled or ended event cannot be changed.
         if (finished := finished_refusal(event)) and finished.refusal:
             raise Problem(finished.refusal.value)
         for index, key in enumerate(body.slots):
@@ -190,6 +192,7 @@ class SlotOperations:
                 raise Problem("unavailable")
             progress.closed = True
             return 0
+        # Let waiting requests run before this background work.
         await context.give_way()
         event = (await self._view(context.event)).event
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)

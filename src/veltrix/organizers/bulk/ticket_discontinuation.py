@@ -37,6 +37,7 @@ def validate_discontinuation(spec: EventSpec, type_key: str, target_key: str | N
 
     `target_key` is None if the tickets are to be cancelled instead of moved.
     """
+    # Two types are of the same kind if both or neither are add-ons, and they admit equally many people.
     kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
     if type_key not in kinds:
         raise _unknown_ticket_type("/category", type_key, kinds)
@@ -64,6 +65,7 @@ def discontinuation_requests(
     If `target_key` is empty, the requests cancel the tickets. `seat` is the API's name for a ticket number.
     """
     path = f"/v1/registrations/{registration.id}"
+    # The other tickets of a group (`part_of`) follow the group's first ticket.
     numbers = [
         ticket.number
         for ticket in registration.active_tickets()

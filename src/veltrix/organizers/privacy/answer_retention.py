@@ -135,6 +135,7 @@ class AnswerRetention:
             due_ms = answers_expire_ms(event)
             if due_ms is None or due_ms > now_ms or await self._completed.get(event.organizer, event.id):
                 continue
+            # Jobs are started with an API key, so this system job gets a synthetic one.
             key = ApiKey(KIND, event.organizer, frozenset({Scope.WRITE}), "", now_ms)
             daily_key = f"{event.id} {now_ms // limits.DAY_MS}"
             await self._jobs.start(key, self.job_kind, AnswerDeletionParams(), event=event.id, once=daily_key)
@@ -161,7 +162,7 @@ class AnswerRetention:
             decrypted = await decrypt_registrations(self._ports.vault, page)
             notes = await self._notes.latest(context.organizer, [registration.id for registration in page])
             for registration, data in zip(page, decrypted, strict=True):
-                await context.give_way()
+                await context.give_way()  # let waiting requests run
                 if not await self._strip_answers(
                     cached_event, registration, data.person, data.seats, has_notes=registration.id in notes
                 ):
@@ -237,6 +238,7 @@ class AnswerRetention:
     async def _encrypt(
         self, cached_event: CachedEvent, registration: Registration, data: Person, replaced: EncryptedPayload
     ) -> EncryptedPayload:
+        # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         identity, nonce = (
             system_command_id(cached_event, registration.id, key_id),
@@ -250,6 +252,7 @@ class AnswerRetention:
         """Destroy all keys of the event that no registration uses any more."""
         _, end = await self._ports.log.bounds(cached_event.partition)
         await self._commands.wait_until_decided(cached_event.partition, end)
+        # Make the following reads current: stale data could make a key look unused.
         await self._ports.queries.barrier()
         used = await self._used_keys(cached_event)
         keys: dict[str, str] = {}
@@ -259,7 +262,7 @@ class AnswerRetention:
             keys |= {
                 payload.key_id: payload.command for _, payload, _, _ in payloads if payload.key_id not in used
             }
-            await context.give_way()
+            await context.give_way()  # let waiting requests run
             if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE:
                 await self._destroy(cached_event, keys, context)
                 keys = {}

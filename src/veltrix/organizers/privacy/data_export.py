@@ -189,6 +189,7 @@ class PersonalDataExportOperations:
                 (person,) = await decrypt_payloads(self._vault, other.event, [buyer.box])
                 if person is not None and same_email(person.email, email):
                     yield other, buyer.order, buyer.person
+            # Holder version 1 is the original buyer.
             elif access.order == order_of_holder(other, 1):  # a transfer may keep no former holder
                 hashes = (await self._event_cache.find(other.event)).hashes
                 yield other, access.order, hashes.person(canonical_email(email) or "")
@@ -410,6 +411,7 @@ class PersonalDataExportOperations:
             if notice.to_endpoint or not is_recipient:
                 continue
             attempts = await self._notification_ports.deliveries.attempts(notice.id)
+            # `delivery.told` is the delivery status as the API shows it.
             notices.append(
                 KeptNotice(
                     notice.id,
@@ -445,6 +447,7 @@ def _remove_hash_collisions(export: KeptEvent, presence: Presence, email: str) -
     """Remove data of another person to whose address release 0.1 gave the same hash."""
 
     def is_other(text: str) -> bool:
+        # The forms after the first are the normalizations of older releases.
         return email in stored_email_forms(text)[1:]
 
     foreign_ids = {

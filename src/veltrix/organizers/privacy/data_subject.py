@@ -27,6 +27,7 @@ from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.registration_responses import NotReturned
 
 _ATTRIBUTE: Final = KIND_OF[AttributeKey]
+"""The kind of the command that assigns an encryption key to a person before their erasure."""
 
 Decided = tuple[Decision, NumberedFact | None]
 
@@ -121,10 +122,12 @@ async def find_presence(
         registrations = {
             row.id: row async for row in all_registrations(queries, Filter(event, person=person))
         }
+    # A decision's `subject` is the id of what the command was about, usually a registration.
     for subject in dict.fromkeys([registration_id, *(decision.subject for decision, _ in decisions)]):
         is_new = subject not in registrations and is_id(REGISTRATION, subject)
         if is_new and (registration := await queries.registration(subject)) is not None:
             registrations[subject] = registration
+    # Add the registrations to which tickets were transferred.
     for origin in list(registrations.values()):
         registrations |= {target.id: target for target in await follow_transfers(queries, origin)}
     orders = {

@@ -55,6 +55,7 @@ class ErasureScopes:
         self._related = related
 
     async def find(self, api_key: ApiKey, cached_event: CachedEvent, email: str) -> ErasureScope:
+        # Make the following reads current: stale data could leave out some of the person's orders.
         await self._queries.barrier()
         return await self._scope(api_key, email, *await self._presences(cached_event, email))
 
@@ -124,6 +125,7 @@ class ErasureScopes:
 
     async def _earlier_emails(self, presence: Presence) -> list[str]:
         event = presence.cached_event.event.id
+        # `box` is a contact's encrypted personal data.
         payloads = [contact.box async for contact in earlier_contacts(self._queries, event, presence.person)]
         people = await decrypt_payloads(self._vault, event, payloads)
         return [person.email for person in people if person is not None and person.email]

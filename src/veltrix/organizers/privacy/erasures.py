@@ -194,6 +194,7 @@ class ErasureOperations:
         email = email_spellings("/email", body.email)[0]
         identity = self._submitter.request(request, _ERASE)
         envelope = self._envelope(identity, cached_event, cached_event.hashes.person(email))
+        # A retry of an idempotent request already has a decision, and skips the preparation.
         is_new = await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None
         scope = await self._scopes.find(key, cached_event, email)
         async with AsyncExitStack() as rotations:
@@ -216,7 +217,7 @@ class ErasureOperations:
         """Erase a buyer who gave no address. No other data can mention them, so the log is not searched."""
         if not sale_id:
             raise invalid_body(FieldFault("/email", "missing"))
-        await self._ports.queries.barrier()
+        await self._ports.queries.barrier()  # a stale read could miss a recent sale
         sale = await self._ports.queries.registration(sale_id) if is_id(REGISTRATION, sale_id) else None
         if sale is None or sale.event != cached_event.event.id:
             raise Problem("unknown_registration")
@@ -240,6 +241,7 @@ class ErasureOperations:
         return await self._finish(scope, response)
 
     async def _finish(self, scope: ErasureScope, response: JsonResponse[Erased]) -> JsonResponse[Erased]:
+        """Erase what was stored while the command was pending, and complete the response."""
         await self.erase_in_stores(scope.subject)
         if response.status != HTTPStatus.OK:
             return response
@@ -443,6 +445,7 @@ class ErasureOperations:
             remaining = (
                 Person("", "", data.locale) if usage.whole else _without_attendee(data, search.matches)
             )
+            # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
             key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
             identity = system_command_id(cached_event, registration.id, key_id)
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)

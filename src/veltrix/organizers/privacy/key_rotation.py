@@ -62,7 +62,9 @@ class KeyRotation:
         old = _OldKeys(cached_event, old_keys, secrets)
         await self._move_records(old)
         yield
-        with suppress(TimeoutError):  # a stalled relay must not fail an erasure that is decided
+        # Wait until the processing service has destroyed the old keys. A timeout is not an error: the erasure
+        # has already been accepted, and the keys will be destroyed later.
+        with suppress(TimeoutError):
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
                 while await self.ports.vault.existing(list(secrets)):  # noqa: ASYNC110 - another process
                     await asyncio.sleep(limits.KEYS_DESTROYED_POLL_S)
@@ -77,6 +79,7 @@ class KeyRotation:
                 await self._move(kind, record, old)
 
     async def _move(self, kind: PersonalRecords[Any], record: Record[Any] | None, old: _OldKeys) -> None:
+        """Re-encrypt one record, and retry if it was changed concurrently."""
         while record is not None:
             successors = {
                 key_id: successor
@@ -91,6 +94,7 @@ class KeyRotation:
             record = await kind.store.get(record.document.organizer, record.id)
 
     async def _successor(self, key_id: str, old: _OldKeys) -> str | None:
+        """Return the id of the key that replaces `key_id`, creating a key if necessary, or None."""
         if key_id not in old.successors:
             decided = await self.ports.queries.decision(old.commands[key_id])
             if decided is None:
@@ -100,17 +104,22 @@ class KeyRotation:
         return old.successors[key_id]
 
     async def _new_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
-        """Create a key for a person whose data is in no registration, as after a transfer under rules 10.
+        """Create a key for a person whose data is no longer in any registration.
 
-        Returns None if the person was erased meanwhile, because an erasure destroys only earlier keys.
+        This happens after a ticket transfer under version 10 of the business rules. `origin` is the outcome
+        of the command that first used the old key. Return None if the person has since been erased, because
+        that erasure would not destroy the new key.
         """
         if origin.person is None:
             return None
+        # Take an unused key from the pool of prepared keys. `AttributeKey` assigns it to the person and their
+        # registration (`origin.subject`), so that a later erasure destroys it.
         key_id, _ = await self.submitter.reserve.take()
         if not await self.commands.submit_one(
             cached_event, AttributeKey(origin.person, key_id, origin.subject)
         ):
             return None
+        # Make the following reads current, so that they cannot miss a recent erasure.
         await self.ports.queries.barrier()
         async for decision, _fact in history_of(self.ports.queries, cached_event.event.id, origin.person):
             if decision.kind == KIND_OF[ErasePerson] and decision.offset > origin.offset:
@@ -118,8 +127,11 @@ class KeyRotation:
         return key_id
 
     async def _current_key(self, origin: Decision) -> str | None:
-        """The key of the holder whose data the command stored, also after a transfer or an address
-        correction. None if the registration no longer has their data."""
+        """Return the id of the key that now encrypts the personal data (`box`) of `origin`'s person.
+
+        The person is also found after a ticket transfer or an address correction. Return None if the
+        registration no longer has their data.
+        """
         queries = self.ports.queries
         if (registration := await queries.registration(origin.subject)) is None:
             return None

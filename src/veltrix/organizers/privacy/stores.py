@@ -128,6 +128,7 @@ class DirectMailData(PersonalDataStore):
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         if not subject.by_link:
+            # The `target` of such an admin action holds the kind of mail.
             actions = await self._actions.direct_mails(subject.organizer, self._addresses(subject))
             export.mails += [
                 self._summary(action)

@@ -52,6 +52,7 @@ class BookingTransferAllocator:
         order = await self.order(key, registration, command.payer or "")
         if all(booked.registration.id == registration.id for booked in (*order.held, *order.transferred)):
             return False
+        # An earlier attempt has already submitted this payment.
         if await self._queries.decision(identity) is not None:
             return True
         is_late = registration.status is RegistrationStatus.CANCELLED and all_cancelled(order.held)
@@ -83,6 +84,7 @@ def manual_payment_amounts(order: OrderOccurrences, addressed: BookedOccurrence)
     amounts, old_shares = Counter[str](), list[PaymentLine]()
     for booked in occurrences.values():
         for line in filter(_is_manual, booked.statement.payments):
+            # Shares recorded by older releases have no common payment id, so their totals must be guessed.
             if len(occurrences) > 1 and is_converted(booked.registration, line.payment):
                 old_shares.append(line)
             else:

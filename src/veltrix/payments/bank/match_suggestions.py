@@ -14,6 +14,7 @@ from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.unmatched_payments import Part
 
 _INVOICE_DIGITS: Final = range(9, 3, -1)
+"""The possible lengths of an invoice number without its prefix, longest first."""
 _NUMBER: Final = re.compile(r"[0-9]{4,}")
 
 
@@ -103,6 +104,7 @@ class DebtorIndex:
         """
         debtors = dict[str, Debtor]()
         for match in _NUMBER.finditer(text) if self._by_invoice else ():
+            # Try each way to split the digits into the end of a prefix and an invoice number.
             before, digits = _alphanumeric(text[: match.start()]), match[0]
             candidates = (
                 ((before + digits[:-count])[-length:] if length else "", int(digits[-count:]))
@@ -121,6 +123,7 @@ class DebtorIndex:
         pair: list[Debtor] = []
         for first_minor, debtors in self._by_amount.items():
             other_minor = amount_minor - first_minor
+            # The slices take just enough debtors to reveal that there is more than one pair.
             if first_minor == other_minor and len(debtors) > 1:
                 pair += debtors[:3]
             elif first_minor < other_minor and other_minor in self._by_amount:

@@ -216,6 +216,7 @@ class RefundAccounts:
         payer = await self.payer_of(registration, entry.payer)
         if not payer.is_holder:
             return payer.person != entry.person
+        # `corrected` lists the holder versions that began with an address correction.
         return any(holder > entry.account.holder for holder in payer.registration.corrected or ())
 
     async def enter(
@@ -307,7 +308,7 @@ class RefundAccounts:
         event = occurrences[0].event
         payers = await self._payers(event, [contact for _, contact in lines])
         paying = await self._paying_accounts(event, {line.payment.reference for line, _ in lines} - {""})
-        of_order = {
+        paying_account_by_order = {
             contact.order: paying[line.payment.reference]
             for line, contact in lines
             if line.payment.reference in paying and contact.order == line.payment.payer
@@ -316,7 +317,7 @@ class RefundAccounts:
         for (line, contact), payer in zip(lines, payers, strict=True):
             paid_from = paying.get(line.payment.reference)
             if contact.order == line.payment.payer:
-                paid_from = paid_from or payer.paid_from or of_order.get(contact.order)
+                paid_from = paid_from or payer.paid_from or paying_account_by_order.get(contact.order)
                 if paid_from and payer.person and not is_sepa_name(paid_from.holder):
                     paid_from = BankAccount(payer.person.name, paid_from.iban)
             elif paid_from is None:
@@ -343,6 +344,7 @@ class RefundAccounts:
         payment = line.payment
         if not is_imported_reference(payment.reference) or not is_first_buyer(registration, payment.payer):
             return None
+        # Holder version 1 is the original buyer.
         (stored,) = await self._accounts.of_registrations(event.organizer, [(registration, 1)])
         return await self._unless_own(event, stored.paid_from)
 
@@ -411,6 +413,7 @@ class RefundAccounts:
             if person is None:
                 payers.append(Payer(contact, None, None, None))
             elif entered is not None and not entered.in_registrations:
+                # An account that was entered under another e-mail address may be a stranger's.
                 account = entered.account if same_email(entered.email, person.email) else None
                 payers.append(Payer(contact, person, account, paid_from))
             else:

@@ -284,10 +284,12 @@ class RefundFileOperations:
     async def make(
         self, request: HttpRequest, key: ApiKey, _body: RefundFileBody, event: Event
     ) -> RefundFileOut:
+        # Fail early if the event has no bank account to pay from.
         _debtor_account(event)
         record = await self._files.create(event, key.sees, request.derive("file", 8))
         if record is None:
             raise Problem("no_refund_by_file")
+        # Remember the file's id, so that `_replay_file` can answer an idempotent retry.
         request.result = record.id
         return _file_out(record, [])
 

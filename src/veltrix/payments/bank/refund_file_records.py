@@ -100,6 +100,7 @@ class PendingEntry(NamedTuple):
 class RefundFileStore:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self.records = RecordStore(documents, signer, entropy, "refund-file", RefundFile)
+        # Exposes the encrypted bank accounts to key rotation and the vault audit.
         self.personal = PersonalRecords(self.records, _map_accounts)
 
     async def of_event(self, event: Event) -> list[Record[RefundFile]]:

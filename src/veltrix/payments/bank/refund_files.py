@@ -158,7 +158,7 @@ class RefundFiles:
                 if not entry.returned and not entry.refused:
                     await self._record_return(record.id, entry)
                 entry.returned = True
-            return await self._save(record, file, 0)
+            return await self._save(record, file, 0)  # 0: no background work remains
 
     async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Finish an interrupted step, and reserve the entries that can be reserved. Raises `Problem`."""
@@ -217,6 +217,7 @@ class RefundFiles:
         async with self._locks.hold(organizer, "refunds") as lock:
             if lock.lost:
                 raise Problem("unavailable").retry_after(1)
+            # Make the following reads current, so that they see the previous lock holder's refunds.
             await self._ports.queries.barrier()
             yield lambda: not lock.lost
 
@@ -252,6 +253,7 @@ class RefundFiles:
     async def _close(
         self, record: Record[RefundFile], state: FileState, final: FileState
     ) -> Record[RefundFile]:
+        """Move an open file to `state` and process it. Raises `Problem` unless the file ends in `final`."""
         async with self._lock(record.document.organizer):
             record = await self._finish(await self._reload(record))
             if record.value.state is FileState.OPEN:
@@ -268,6 +270,7 @@ class RefundFiles:
             await _run_concurrently(
                 self._reserve(file_id, entry) for entry in file.entries if not entry.reserved
             )
+            # A new file keeps only the entries whose money could be reserved.
             if file.draft:
                 file.entries, file.draft = [entry for entry in file.entries if entry.reserved], False
                 file.state = FileState.OPEN if file.entries else FileState.DISCARDED
@@ -282,7 +285,7 @@ class RefundFiles:
             await _run_concurrently(self._release(file_id, entry) for entry in file.entries if entry.reserved)
         if file == record.value and not record.document.due_ms:
             return record
-        return await self._save(record, file, 0)
+        return await self._save(record, file, 0)  # 0: no background work remains
 
     async def _reserve(self, file: str, entry: RefundFileEntry) -> None:
         """Reserve an entry's amount if it is still available.
@@ -328,6 +331,7 @@ class RefundFiles:
         The holder of several occurrences gets a single mail. No mail is sent if `after_restore` is set.
         """
         occurrences = [await self._occurrence(entry) for entry in entries]
+        # `announced` suppresses each registration's own mail in favour of the combined mail below.
         announced = len(entries) > 1 and all(
             entry.payer in ("", order_of(registration))
             for entry, (registration, _) in zip(entries, occurrences, strict=True)

@@ -153,6 +153,7 @@ class BankRefundList:
 
     async def outside_files(self, event: Event, can_see: Callable[[str], bool]) -> AsyncIterator[BankRefund]:
         """All refunds that are in no file."""
+        # Reload the cached IBANs of the organizer's own accounts.
         await self._accounts.own.refresh(event.organizer)
         after: int | None = -1
         while after is not None:
@@ -167,7 +168,7 @@ class BankRefundList:
         """Return the refunds of up to `limit` registrations after the arrival number `after`, and the next
         page's cursor.
 
-        Other occurrences are included if the caller may see their events.
+        Other occurrences are included if `can_see` allows. A part is listed only with its first registration.
         """
         filters = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
         if not await self._series_reader.is_sold_individually(event):
@@ -200,21 +201,25 @@ class BankRefundList:
         )
         refunds, address = [], await self.addresses.postal_address(event.organizer)
         for registration in page:
-            listed = {
+            already_listed = {
                 (part.occurrence.registration.id, part.transfer)
                 for other in earlier[registration.id]
                 for transfer in _transfers(bookings[other.id], parts)
                 for part in transfer
             }
             for transfer in _transfers(bookings[registration.id], parts):
-                new = [
+                unlisted_parts = [
                     part
                     for part in transfer
-                    if (part.occurrence.registration.id, part.transfer) not in listed
+                    if (part.occurrence.registration.id, part.transfer) not in already_listed
                 ]
-                if new:
+                if unlisted_parts:
                     refunds.append(
-                        BankRefund(registration, new, find_obstacle(event, new[0].account, address))
+                        BankRefund(
+                            registration,
+                            unlisted_parts,
+                            find_obstacle(event, unlisted_parts[0].account, address),
+                        )
                     )
         return refunds, page[-1].arrival if len(page) == limit else None
 

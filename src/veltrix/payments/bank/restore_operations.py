@@ -78,6 +78,7 @@ class RestoreOperations:
         restore, terms = await self._restores.last(), event.spec.payment
         if restore is None:
             return RestoreTasks(None, False, 0, False)
+        # `holds_until_ms` ends the grace period in which lost bank transfers can be recorded again.
         is_recent = self._clock.now_ms() < restore.holds_until_ms
         statements_due = (
             terms is not None

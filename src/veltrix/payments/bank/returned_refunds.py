@@ -57,6 +57,7 @@ class ReturnedRefunds:
         index = await self._index_sent_transfers(
             scope.organizer, {plan.payment.amount_minor for plan in plans}
         )
+        # Payments with a recognized reference go first, because a match by account is less certain.
         for plan in sorted(plans, key=lambda plan: not plan.matches):
             payment, iban = plan.payment, iban_of(plan.payment)
             candidates = [
@@ -97,8 +98,17 @@ class ReturnedRefunds:
             )
             day = format_timestamp(record.document.created_ms - limits.DAY_MS).partition("T")[0]
             for (number, entries, amount_minor), account in zip(transfers, accounts, strict=True):
-                listed, iban = entries[0].transfer_key[0], "" if account is None else account.iban
-                transfer = _Transfer(SentRefund(record.id, number, record.document.event, listed), iban, day)
-                for lookup_key in {listed, iban, *(entry.registration for entry in entries)} - {""}:
+                listed_registration_id, iban = (
+                    entries[0].transfer_key[0],
+                    "" if account is None else account.iban,
+                )
+                transfer = _Transfer(
+                    SentRefund(record.id, number, record.document.event, listed_registration_id), iban, day
+                )
+                for lookup_key in {
+                    listed_registration_id,
+                    iban,
+                    *(entry.registration for entry in entries),
+                } - {""}:
                     index[amount_minor, lookup_key].append(transfer)
         return index

@@ -26,7 +26,11 @@ class ReversedTransfers:
         self._questions = questions
 
     async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
-        """Store the transfer as unmatched. If release 0.7.0 or older recorded it, the sender is unknown."""
+        """Store the reversed part (`amount_minor`) of the payment in `line` as an unmatched payment.
+
+        `command` is the id of the reversal. The sender is unknown if release 0.7.0 or older recorded the
+        payment.
+        """
         payment, now_ms, identity = line.payment, self._clock.now_ms(), question_id(event.id, command)
         transfers = await self._accounts.transfers(event.organizer, [payment.reference])
         transfer = transfers.get(payment.reference, ImportedTransfer("", ""))

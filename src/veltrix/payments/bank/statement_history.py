@@ -106,6 +106,7 @@ class SimilarPayments:
         )
 
     def _candidates(self, payment: SeenPayment) -> Iterator[tuple[str, SeenPayment]]:
+        # In a sender key, the flag says whether the indexed payment has a reference.
         match_keys = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
         for day in (unordered_day(payment.day), ()) if payment.day else (_ANY_DAY,):
             for match_key in match_keys:
@@ -126,6 +127,7 @@ class SeenPaymentStore:
         """Load, by key, the stored payments that could duplicate a payment on one of these days."""
         subjects, undated = set(map(_day_index_key, days)), _day_index_key("")
         records: dict[str, Record[SeenPayment]] = {}
+        # `about` is the store's index key. An undated payment can match any day, so all records are scanned.
         for about in [""] if undated in subjects else sorted({*subjects, undated}):
             records |= {record.id: record async for record in self._records.scan(organizer, about=about)}
         return records

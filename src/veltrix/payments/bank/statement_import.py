@@ -145,6 +145,7 @@ class StatementImporter:
         """
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK) as lock:
             planned = await self._planner.plan(scope, statement.payments)
+            # Fail before any change if an event's version of the business rules is too old for imports.
             for event in {match.current.event for plan in planned.plans for match in plan.matches}:
                 await self._recorder.require_rules(event)
             reports = {
@@ -163,6 +164,7 @@ class StatementImporter:
                 events = (
                     [ALL_EVENTS] if scope.includes("") else [event.id for event in scope.events_in_scope()]
                 )
+                # Record the import, which completes the task of uploading statements again after a restore.
                 await self._restores.note_statement(scope.organizer, events, self._clock.now_ms())
                 await self._times.note(scope.organizer, events, self._clock.now_ms())
         report = build_report(scope, list(reports.values()), statement.ignored, dry_run=dry_run)

@@ -192,6 +192,7 @@ class StatementOperations:
 
         event = scope.event or ANY_EVENT
         file = await self._files.write(scope.organizer, event, "payments", media_type, content())
+        # The id is derived from the request, so an idempotent retry gets the same id.
         upload = _UPLOAD_PREFIX + request.derive("upload", 16).hex()
         record = self._uploads.new(
             scope.organizer, upload, _Upload(file, overview), self._ports.clock.now_ms(),

@@ -41,6 +41,7 @@ class Plan:
     seen: SeenPayment
     """The history record by which later imports recognize the payment."""
     matches: list[Match]
+    """The registrations that the payment references in the transfer's text lead to."""
     other_event: str
     """The id of a referenced event that this import does not cover, if any."""
     action: Action = Action.RECORD
@@ -60,7 +61,11 @@ class Plan:
 
     @property
     def targets(self) -> list[Match]:
-        """One match per distinct balance. References within a booking or a rebooking share a balance."""
+        """The matches, keeping only the first for each balance.
+
+        Several payment references can lead to the same debt: those of dates that were booked together, and
+        those of a registration before and after it was moved to another date.
+        """
         by_balance: dict[Balance, Match] = {}
         for match in self.matches:
             by_balance.setdefault(match.balance, match)

@@ -94,6 +94,7 @@ class StatementPlanner:
                 _apply_reversal(plan, scope, questions)
 
         await run_concurrently(recognize, plans_with_action(Action.RECORD, plans))
+        # Add the ids that earlier releases used for these payments, then check again with those ids.
         await legacy.recognize(plans_with_action(Action.RECORD, plans))
         await run_concurrently(recognize, plans_with_action(Action.RECORD, plans))
         _flag_possible_duplicates(plans, history)
@@ -249,6 +250,7 @@ def _reason_to_ask(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
     )
     if payment.amount_minor in balance.manual_amounts:
         return Reason.RECORDED_BEFORE
+    # An overpayment or a small shortfall needs review. A larger shortfall is recorded as a part payment.
     if missing_minor < 0:
         return Reason.TOO_MUCH
     return (

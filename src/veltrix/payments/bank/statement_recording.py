@@ -54,6 +54,7 @@ class BankTransferRecorder:
     async def require_rules(self, event: str) -> None:
         """Raise `Problem` upgrade_in_progress unless bank statements can be imported for the event."""
         partition = (await self._event_cache.find(event)).partition
+        # The empty command is not submitted. It only selects the required version of the business rules.
         await self._submitter.gateway.require_rules_for(partition, QuestionPayment("", ""))
 
     async def find_event(self, event: str) -> Event:
@@ -75,15 +76,18 @@ class BankTransferRecorder:
         if account != NO_ACCOUNT and not command.payer:
             owner = await self._refund_accounts.owner_of(registration, account)
             command = replace(command, payer=owner or UNSET)
+        # The allocator records the payment only if it must be split among the dates of a booking.
         if await self._allocator.record(key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
         else:
+            # Schedule the command's follow-up checks, such as for refunds, before it is submitted.
             await self._submitter.announcer.announce(key.organizer, registration, command)
             outcome = await submit_and_wait(
                 self._clock, self._submitter.gateway, request, cached_event, identity, command
             )
             if outcome.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refused(request, outcome)
+            # `outcome.own` is the change that this command caused.
             updated = None if outcome.own is None else outcome.own.fact.registration
         await self._refund_accounts.save_incoming_transfer(
             updated or registration, command.reference, transfer

@@ -75,6 +75,7 @@ class UnconfirmedRefunds:
         return registrations
 
     async def mark_unsent(self, organizer: str, lines: Iterable[PaymentLine], now_ms: int) -> None:
+        """Store the organizer's confirmation that the refunds of these payments were not sent."""
         restore = await self._restores.last()
         assert restore is not None, "only a restore makes refunds unconfirmed"
         ids = sorted({_record_id(line, restore) for line in lines})

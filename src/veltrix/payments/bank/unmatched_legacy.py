@@ -30,6 +30,7 @@ async def close_leftover_questions(
     now_ms: int,
 ) -> set[str]:
     """Close the questions whose payment was recorded for another event, and return their ids."""
+    # Skip the questions for which the organizer's allocation (`decided`) is being recorded.
     records = [record for record in questions if is_legacy(record.value) and not record.value.decided]
     if not records:
         return set()
@@ -39,6 +40,7 @@ async def close_leftover_questions(
             continue
         key = _key_of(record.id, IdGroup.of_question(record.value, payer, record.document.event), index)
         if key and index.is_recorded(question_id(event, key) for event in index.legacy_events):
+            # Stop holding the suggested registrations' seats for this review.
             await recorder.mark_under_review(request, record.value.suggestion, record.id, answered=True)
             await store.close(record, None, now_ms, dismissed=False)
             closed.add(record.id)

@@ -329,6 +329,7 @@ class UnmatchedPaymentOperations:
     async def _is_recorded_elsewhere(self, question: _Question) -> bool:
         """Whether a payment that was dismissed for one event has since been recorded for another."""
         organizer, value = question.document.organizer, question.value
+        # `elsewhere` means that part of the payment is for another event.
         is_whole = value.payment_key and not value.reversal and not value.elsewhere
         seen = await self._history.get(organizer, value.payment_key) if is_whole else None
         if seen is None:
@@ -345,6 +346,7 @@ class UnmatchedPaymentOperations:
             question = await self._find(scope, request.params["payment"])
             if question is None or await self._close_leftovers(request, [question]):
                 return Settled([])
+            # `decided` is the allocation that an earlier, interrupted answer has stored, if any.
             is_as_suggested = body is not None and body.parts is None and not question.value.decided
             refund = question.value.refund if is_as_suggested else None
             if refund is not None:

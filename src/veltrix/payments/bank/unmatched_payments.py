@@ -206,6 +206,7 @@ class UnmatchedPaymentStore:
         self._dismissed = RecordStore(documents, signer, entropy, _DISMISSED, UnmatchedPayment)
         self._vault = vault
         self._entropy = entropy
+        # The records with encrypted personal data, for key rotation and the vault audit.
         self.personal = [PersonalRecords(store, _map_payer) for store in (self._open, self._dismissed)]
 
     async def index(self, organizer: str) -> QuestionIndex:
@@ -224,6 +225,7 @@ class UnmatchedPaymentStore:
     async def _complete_answers(self, records: Sequence[Record[bytes]]) -> dict[str, Answer]:
         """Fill in the empty answers of releases up to 0.7.0 with whether they recorded the payment."""
         if records:
+            # Make the following reads current, because the result is stored permanently.
             await self._queries.barrier()
         references = {
             event: await self._payment_references(event)
@@ -399,6 +401,7 @@ async def _copy(
 
 
 def is_legacy(question: UnmatchedPayment) -> bool:
+    """Return whether a release up to 0.7.0 stored the question."""
     return not question.payment_key and not question.reversal
 
 

@@ -28,7 +28,9 @@ from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 _UTF_16: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
 _BOOKED: Final = ("", "BOOK")
 _PAYERS: Final = ("Dbtr", "UltmtDbtr", "InitgPty")
+"""The elements that may name the payer, by priority: debtor, ultimate debtor, initiating party."""
 _TEXTS: Final = ("Ustrd", "Ref", "AddtlRmtInf")
+"""The elements with the payer's message: free text, structured reference, additional information."""
 
 
 class _EntryParser(TreeBuilder):

@@ -51,6 +51,7 @@ _OWN_ACCOUNT: Final = frozenset(_VOCABULARY["own_account"].split())
 _OTHER_MONEY: Final = re.compile(
     "fee|gebuhr|entgelt|tax|steuer|ust|vat|original|ursprung|ausland|fremd|foreign|local|exchange|limit|cashback"
 )
+"""Words in the headings of amounts other than the payment, such as fees and foreign amounts."""
 _FILLER_WORDS: Final = frozenset(
     ["in", "en", "em", "w", "v", "im", "der", "des", "de", "la", "le", "the", "of"]
 )
@@ -279,3 +280,4 @@ _SHAPES: Final = (
     (StatementField.CURRENCY, MINOR_DIGITS.__contains__),
     (StatementField.TEXT, re.compile(r"(?s).*[^\W\d_].*").fullmatch),
 )
+"""The cell formats by which columns without a heading are recognized. The first match wins."""

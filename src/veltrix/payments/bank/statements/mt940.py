@@ -24,12 +24,16 @@ _LINE: Final = re.compile(
     r"(\d{6})\s*(\d{4})?\s*(RC|RD|EC|ED|C|D)([A-Z])?\s*(\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?([^\n]*)(.*)",
     re.DOTALL,
 )
+"""A :61: field: value date, booking date, debit or credit mark, funds code, amount, transaction type,
+references, and the rest.
+"""
 # A three-digit code is followed by the subfield separator: `166?00GUTSCHRIFT?20Thanks?32ADA`.
 _FIELDS: Final = re.compile(r"\d{3}([^\w\s/])(?=\d\d)")
 _SEPA: Final = re.compile(r"(EREF|KREF|MREF|CRED|DEBT|SVWZ|ABWA|ABWE|IBAN|BIC)\+")
 _SLASHED: Final = re.compile(
     r"/(NAME|REMI|IBAN|EREF|CNTP|ORDP|BENM|TRTP|CSID|MARF|BIC|PREF|RTRN|PURP|ISDT|ULTB|ULTD)/"
 )
+# The numbers of the :86: subfields with the payer's message, account and name.
 _TEXT: Final = (*range(20, 30), *range(60, 64))
 _ACCOUNT, _NAME = 31, (32, 33)
 _IGNORED_MARKS: Final = {
@@ -39,6 +43,7 @@ _IGNORED_MARKS: Final = {
     "EC": IgnoreReason.NOT_BOOKED,
     "ED": IgnoreReason.NOT_BOOKED,
 }
+"""The marks that are not incoming payments. D is debit, C credit, R reversal of, and E expected."""
 
 
 def is_mt940(text: str) -> bool:
@@ -52,6 +57,8 @@ def read_mt940(text: str) -> list[StatementRow]:
     currency, transactions = "", list[tuple[BankTransaction, IgnoreReason | None]]()
     undescribed: BankTransaction | None = None
     own_accounts = set[str]()
+    # Tags: 25 is the statement's account, 60 the opening balance, 34F a floor limit (both name the currency),
+    # 61 a transaction, 86 its details, and 62 the closing balance.
     for line, tag, value in _tags(text):
         if tag == "25":
             own_accounts |= accounts_in_title(value)

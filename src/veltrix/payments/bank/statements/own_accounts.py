@@ -35,6 +35,7 @@ def normalize_account(account: str) -> str:
 def is_among(account: str, own: Container[str]) -> bool:
     """Whether the account is in `own`, which contains IBANs or their national parts."""
     number = normalize_account(account)
+    # The national part follows the country code and two check digits.
     return number in own or number[4:] in own
 
 
@@ -84,6 +85,7 @@ def _own_accounts_in_column(
         is_own = is_leading and (len(names) == 1 or payers[0] != index + 1)
     else:
         is_own = has_heading or is_leading or len(names) == 1
+    # An account that appears with several payers' names cannot be a payer's.
     return (account for account, holders in names.items() if is_own or len(holders) > 1)
 
 

@@ -169,6 +169,7 @@ class _ReferenceFinder:
         """The ticket numbers by event. The payer's text has priority over the rest of the row."""
         references: dict[str, list[int]] = {}
         for text in (transaction.text, transaction.other):
+            # Each event that is found is masked in the first map, so that the next search finds another.
             not_found_yet = ChainMap({}, self._one_event_by_key)
             while named := named_event(text, not_found_yet):
                 key = event_key(named)

@@ -62,6 +62,7 @@ def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]
             bank_columns.detect_columns(rows[heading_index], rows[heading_index + 1 :], currency),
         )
     else:
+        # No heading was recognized. Skip the first non-empty row if it looks like a heading.
         start = next((index for index, row in enumerate(rows, 1) if row and _may_be_heading(row)), 0)
         start = start if not any(rows[: max(start - 1, 0)]) else 0
         table = StatementTable(rows, start, bank_columns.guess_columns([row for row in rows[start:] if row]))
@@ -116,10 +117,12 @@ class _RowParser:
             raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
         self._likely_currency = currency
         self._heading_currency = next(filter(None, (table.columns[index].currency for index in money)), "")
-        written = {
+        row_currencies = {
             _first(row, indexes[StatementField.CURRENCY]).upper() for row in rows
         } & MINOR_DIGITS.keys()
-        default_currency = written.pop() if len(written) == 1 else self._heading_currency or currency
+        default_currency = (
+            row_currencies.pop() if len(row_currencies) == 1 else self._heading_currency or currency
+        )
         self._decimal = decimal or _decimal_separator(
             rows, [index for field in _AMOUNT_FIELDS for index in indexes[field]], default_currency
         )
@@ -147,7 +150,7 @@ class _RowParser:
             reason = IgnoreReason.NO_PAYMENT
         else:
             accounts = [cell for index in indexes[StatementField.ACCOUNT] if (cell := _cell(row, index))]
-            foreign = [account for account in accounts if not is_among(account, self._own_accounts)]
+            payer_accounts = [account for account in accounts if not is_among(account, self._own_accounts)]
             day = self._days.read(row)
             return BankTransaction(
                 row=number,
@@ -159,8 +162,8 @@ class _RowParser:
                 unreadable_day="" if day else _first(row, indexes[StatementField.DAY][:1]),
                 text=text,
                 payer=payer,
-                account=next(iter(foreign or accounts), ""),
-                is_own_account=not foreign and bool(accounts),
+                account=next(iter(payer_accounts or accounts), ""),
+                is_own_account=not payer_accounts and bool(accounts),
                 bank_id=_first(row, indexes[StatementField.BANK_ID]),
                 other=_joined(row, (index for index in columns if index not in self._not_other)),
                 unrecognized=_joined(row, (index for index in columns if index not in self._recognized)),
@@ -222,6 +225,7 @@ def _amount(cell: str, separator: str, default_currency: str) -> tuple[Decimal, 
     if amount is None:
         return None
     number, currency = amount
+    # `readings` has the number's value for each decimal separator that it could be using.
     return number.readings.get(separator, next(iter(number.readings.values()))), currency
 
 
