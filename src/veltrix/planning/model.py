@@ -24,6 +24,7 @@ from veltrix.ports.payment_provider import RateLimit
 
 _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
 _TICKS: Final = 400
+"""The target number of ticks for a short simulation."""
 _TICKS_PER_S_MAX: Final = 20
 _PEOPLE_FOR_ALL_FORMS: Final = 250  # visitors needed to request a form in all languages and quantities
 _ORDERS_PER_BATCH: Final = 50  # started together by one HTTP process: commands/intake.py
@@ -115,7 +116,8 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     """Return what each request costs for one person."""
 
     def public(cost: Cost) -> Cost:
-        # What the decider spent while such a step was measured is its idle work.
+        # Public pages need no decider, so its measured time was only background work. A cache in front of the
+        # server also saves the HTTP time.
         return replace(cost, http_s=0.0 if setup.has_cache else cost.http_s, decider_s=0.0)
 
     handshake = {Tls.NONE: Cost(), Tls.ECDSA: costs.ecdsa_handshake, Tls.RSA: costs.rsa_handshake}[setup.tls]
@@ -129,6 +131,7 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     accepting = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
     order = accepting + costs.stored_order + command
     return {
+        # The measured cost of a page is split among its HTML, styles and script.
         Request.PAGE: arriving + public(costs.page) * 0.5,
         Request.SOLD_OUT_PAGE: arriving + public(costs.sold_out_page) + reload * situation.reloads,
         Request.STYLES: public(costs.page) * 0.25,
@@ -140,7 +143,7 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
         Request.POLL: public(costs.seats_poll),
         Request.ORDER: order,
         Request.REFUSED_ORDER: costs.refusal + command,
-        Request.WAITLIST_ORDER: costs.refusal + command + order,  # the page asks first
+        Request.WAITLIST_ORDER: costs.refusal + command + order,  # refused first, then resubmitted
         Request.TICKET: costs.ticket,
         Request.LAST_RELOAD: reload,
     }
@@ -235,6 +238,9 @@ class _Backlog:
             self.late += min(count, (self.done_s - deadline_s) / self._each_s)
 
     def _allowed_ms(self, ahead: int) -> int:
+        """Return how long after the first mail the sending limit allows a mail with `ahead` mails before
+        it.
+        """
         return self._budget.due_ms((), Priority.TICKET, 0, ahead)
 
     def work(self, used: Load, tick_s: float) -> None:

@@ -102,10 +102,10 @@ class NoteOperations:
         faults = list(note_faults(body))
         if faults:
             raise invalid_body(*faults)
-        subject, accepted_versions = await self._registrations.resolve(request), request.if_match()
-        organizer, author = subject.cached_event.event.organizer, await self._actors.name(key.id)
+        access, accepted_versions = await self._registrations.resolve(request), request.if_match()
+        organizer, author = access.cached_event.event.organizer, await self._actors.name(key.id)
         for _ in range(_MAX_ATTEMPTS):
-            current = await self._load_note(subject)
+            current = await self._load_note(access)
             if accepted_versions is not None and current.number not in accepted_versions:
                 raise Problem("precondition_failed")
             text = current.note.text if body.text is UNSET else body.text.strip()
@@ -116,7 +116,7 @@ class NoteOperations:
             if (text, tags) == (current.note.text, current.note.tags):
                 return _note_response(current)
             now_ms = self._clock.now_ms()
-            change = subject.registration, current, Note(text, tags, author)
+            change = access.registration, current, Note(text, tags, author)
             (saved,) = await self._notes.write(organizer, [change], now_ms)
             if saved is not None and saved.erased:
                 raise Problem("person_erased")

@@ -165,6 +165,7 @@ class PeopleIndex:
         seated = _seated_at(entries, query.text)
         for word, phonetic in search_words(query.text):
             note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
+            # The newline anchors the word at the start of a code. NUL matches no code.
             code = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
             entries = [
                 entry
@@ -318,6 +319,7 @@ class PeopleIndex:
         index.event = fact.event_after
         for entry in index.entries.values() if fact.kind is FactKind.EVENT_CANCELLED else ():
             if PaymentState.DUE in entry.payment_states:
+                # Subtract the old amounts (-1), then count the registration again.
                 index.totals.add(entry.registration, entry.statement, -1)
                 index.count(entry)
 
@@ -386,6 +388,7 @@ class PeopleIndex:
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
         """Return whether the registration was cancelled before it got a seat."""
+        # A `hold_number` above 0 shows that seats were once reserved for the registration.
         if registration.status is not RegistrationStatus.CANCELLED or registration.hold_number:
             return False
         event, person = registration.event, registration.person

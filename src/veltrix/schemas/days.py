@@ -180,6 +180,7 @@ def _expand(body: DayRuleIn, zone: str, faults: list[FieldFault]) -> list[DayIn]
         return first_day_only
     if not timedelta() < ends - starts < timedelta(days=limits.PROGRAMME_DAYS_MAX):
         return first_day_only
+    # The horizon of 0 days is ignored, because it applies only to endless rules.
     times = expand_recurrence(calendar, zone, datetime.min, 0) if is_finite(calendar, zone) else None  # noqa: DTZ901 - local
     if times is None or len(times) > limits.EVENT_DAYS_MAX:
         faults.append(too_many)

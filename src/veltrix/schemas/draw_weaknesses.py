@@ -17,10 +17,13 @@ from veltrix.schemas.registration_requests import parse_instant
 class Weakness(StrEnum):
     NO_BEACON = "no_beacon"
     GIVEN_UP = "given_up"
+    """The draw stopped waiting for the beacon."""
     TEST_BEACON = "test_beacon"
     LATE = "late"
     PUBLISHED_LATE = "published_late"
+    """The entry list was published only once the deciding round was available."""
     INTERVENED_EARLY = "intervened_early"
+    """Entries were removed for a reason other than a withdrawal."""
     INTERVENED = "intervened"
     WINNER_WITHDRAWN = "winner_withdrawn"
     NO_RESULTS = "no_results"

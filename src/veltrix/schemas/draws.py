@@ -45,6 +45,7 @@ def parse_draw(body: DrawIn | None, hashes: KeyedHashes, faults: list[FieldFault
         return None
     window = parse_window("/draw", None, body.closes_at, faults)
     closes_ms = (window and window.closes_ms) or 0
+    # `chain_hash` identifies the beacon, so the commitment fixes both the secret and the beacon.
     chain_hash = Draw(closes_ms, body.beacon).chain_hash
     commitment = protocol.commitment(hashes.draw_secret(), chain_hash)
     return Draw(closes_ms, body.beacon, body.payment_days, commitment)

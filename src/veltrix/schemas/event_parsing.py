@@ -140,6 +140,7 @@ def _with_days(
 
 
 def _keeps_legacy_codes(current: EventSpec | None, codes: tuple[AccessCode, ...]) -> bool:
+    """Return whether the event uses the first release's access code rules and its codes are unchanged."""
     if current is None or current.codes_by_category:
         return False
     return replace(current, access_codes=codes).without_code_texts() == current.without_code_texts()
@@ -180,6 +181,7 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         parts = fault.field.split(".")
         if parts[0] == "days" and isinstance(body.days, DayRuleIn) and len(parts) > 1:
             parts = ["days", *parts[2:]] if parts[1] == "0" else ["days", "rule"]
+        # The domain names list items by key, and a JSON pointer by index. `parts[depth]` is the key.
         depth, keys = 1, [pool.key for pool in body.pools] if parts[0] == "pools" else []
         if parts[0] == "categories":
             keys = [ticket_type.key for ticket_type in body.categories]
@@ -222,6 +224,7 @@ _BODY_FIELD_NAMES = {
     "rate_bp": "tax_percent",
     "asked_with": "categories",
 }
+"""The API's field for each field of `EventSpec` that has another name there."""
 
 
 def _parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> Text:

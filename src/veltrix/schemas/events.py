@@ -600,6 +600,7 @@ def event_out(
         waitlist=_waitlist_out(spec),
         holds=None if spec.holds is None else HoldsOut(spec.holds.ttl_s, spec.holds.registrant_may_confirm),
         form=_form_out(spec),
+        # The empty key stands for the whole event.
         needs_access_code="" in locked_ticket_types(spec),
         reminders=None if spec.reminders is None else list(spec.reminders),
         payment=payment_out(spec.payment),

@@ -166,6 +166,7 @@ def parse_payment_terms(
         transfer_body.account_holder,
         iban or transfer_body.iban,
         transfer_body.days,
+        # The reminder must come at least a day after the hold begins.
         min(transfer_body.remind_days, transfer_body.days - 1),
         bic or "",
         instructions,

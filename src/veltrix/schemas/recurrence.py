@@ -53,6 +53,7 @@ _PARTS_BY_FREQUENCY: Final[Mapping[str, Mapping[str, str]]] = {
 }
 _DAY_OR_LAST: Final = r"28,29(?:,30(?:,31)?)?"  # with BYSETPOS=-1: that day, or the last of a shorter month
 _OLD_MONTHS_MAX: Final = 11
+"""The largest INTERVAL of a monthly rule that release 0.7.0 supports."""
 _CALENDAR_CYCLE_YEARS: Final = 400
 _PROBE_YEAR: Final = 9200  # begins the last cycle but one before dateutil stops searching
 
@@ -252,7 +253,7 @@ def expand_recurrence(recurrence: Recurrence, zone: str, after: datetime, ahead_
     if rule is not None:
         upto = None if rule.ends else after + timedelta(days=ahead_days)
         times.update(_between(rule.dates, after, upto))
-    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # formerly unchecked
+    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # for older series
     return sorted(start for start in times if start > after and not is_excluded(start, recurrence.without))
 
 

@@ -62,6 +62,7 @@ def read_recurrence(
             lines[name].append(line)
         elif name != "DTSTART" or not written.starts.startswith(next(_readings(line, zone))[0] or "?"):
             rules.append("".join(line.split()).upper().removeprefix("RRULE:"))
+    # The stored COUNT excludes a first occurrence that the rule does not select, hence -1.
     rule = _recount(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
     further = (readings[0] for line in lines["RDATE"] for readings in _readings(line, zone))
     recurrence = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))

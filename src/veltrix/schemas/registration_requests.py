@@ -169,7 +169,7 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
 def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FieldFault]]:
     """Return the contact's canonical e-mail address, and all faults that can be found without the event.
 
-    `private`: as for `accepted_email`.
+    `private` lists the non-public e-mail domains that the deployment accepts.
     """
     contact = body.contact
     faults: list[FieldFault] = []

@@ -428,6 +428,7 @@ def _ticket_out(registration: Registration, ticket: Ticket, signer: Signer | Non
         if ticket.active:
             body.status = _ADDON_STATUS.get(ticket.addon.status, _ACTIVE)
     elif signer is not None and ticket.active and ticket.admits and not ticket.is_transferred:
+        # The signed QR code covers the holder version, so a transfer invalidates it.
         body.ticket = signer.ticket(registration.event, ticket.number, ticket.holder)
     return body
 

@@ -387,6 +387,7 @@ class ChangeStreams:
         cache = self._updates_by_event.setdefault(
             event.id, EventFactCache(self._queries, self._settings, event.id)
         )
+        # Open the stream, resuming from the client's `Last-Event-ID`.
         return self.hub.admit(EventFactSource(self._queries, self._settings, cache), last_id(request))
 
     @Operation(
@@ -408,6 +409,7 @@ class ChangeStreams:
         },
     )
     async def registration(self, request: HttpRequest) -> EventStreamResponse:
+        # Called only to validate the query string.
         request.query()
         access = await self.registration_operations.resolve(request)
         registration = access.registration

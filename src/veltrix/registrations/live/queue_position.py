@@ -166,6 +166,7 @@ class QueuePositionSource:
     async def _decision(self) -> bytes | None:
         """Return the same body as GET on the receipt; None while undecided."""
         try:
+            # A timeout of 0 looks the decision up without waiting.
             settled = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
             if settled is None:
                 return None
@@ -206,6 +207,7 @@ class QueuePositionStreams:
         },
     )
     async def decision(self, request: HttpRequest) -> EventStreamResponse | HttpResponse:
+        # The token in the path identifies the command, and the hash of its request body.
         receipt, fingerprint = self._decisions.receipt(request)
         last_event_id = last_id(request)
         if last_event_id == _DECIDED:  # browsers reconnect after the last event; 204 stops them
