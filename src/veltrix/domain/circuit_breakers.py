@@ -82,6 +82,7 @@ def failed(
         return replace(target, failures=failures)  # an attempt that began before the breaker opened
     if give_up_s is not None and target.opened and now_ms - target.since_ms >= give_up_s * 1000:
         return disabled(target, now_ms, f"it has failed for too long; the last time: {why}")
+    # The pause doubles each time the breaker opens. The exponent is capped to avoid an overflow.
     pause_s = min(limits.BREAKER_PAUSE_S * 2.0 ** min(target.opened, 16), pause_max_s)
     return replace(
         target,
@@ -135,6 +136,7 @@ def send_allowance(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) 
     as a single number: the generic cell rate algorithm). PostgreSQL computes the same in
     `notification.claim`."""
     interval_ms = 1000 / rate_per_s
+    # Adding 1e-6 keeps a floating-point error from rounding a whole number down.
     return max(0, int((now_ms + burst * interval_ms - max(paced_ms, now_ms)) / interval_ms + 1e-6))
 
 

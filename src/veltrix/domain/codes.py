@@ -33,12 +33,14 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
             is_number = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
             if not is_number or int(number) >= batch.count or str(int(number)) != number:
                 return None
+            # `effect` is the template that all codes of the batch share.
             return replace(batch.effect, hash=name, uses=1)
     return None
 
 
 def locked_ticket_types(spec: EventSpec) -> frozenset[str]:
     """Return the keys of the ticket types that require a code; "" stands for the whole event."""
+    # In events from the first release, any code locks the whole event.
     if not spec.codes_by_category:
         return frozenset([""]) if spec.access_codes else frozenset()
     locked = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code}

@@ -73,11 +73,13 @@ def _contrast(first: RGB, second: RGB) -> float:
 
 
 def _luminance(colour: RGB) -> float:
+    """Return the relative luminance, as WCAG 2.2 defines it."""
     red, green, blue = map(_linear, colour)
     return 0.2126 * red + 0.7152 * green + 0.0722 * blue
 
 
 def _linear(channel: int) -> float:
+    """Convert an sRGB channel (0 to 255) to linear light (0 to 1)."""
     share = channel / 255
     return share / 12.92 if share <= _LINEAR_BELOW else float(((share + 0.055) / 1.055) ** 2.4)
 

@@ -26,6 +26,7 @@ ORDER_LINK_PREFIX: Final = "c1"
 OFFER_PREFIX: Final = "o1"
 PREVIEW_PREFIX: Final = "p1"
 _BLOCK_BYTES: Final = 64
+"""The block size of SHA-256, to which HMAC pads its key."""
 TICKET_PREFIX: Final = "T1"
 _TICKET_NUMBER_CHARS: Final = 7
 RECEIPT_PREFIX: Final = "d1"
@@ -119,6 +120,7 @@ def _halves() -> Iterator[tuple[int, int]]:
 _GROUPS_MAX: Final = 16
 _HALVES: Final = tuple(_halves())
 _CUTS: Final = tuple(struct.Struct("5s" * groups).unpack for groups in range(_GROUPS_MAX + 1))
+"""At index n, a function that splits bytes into n groups of five."""
 _LETTERS: Final = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 _ALPHABET: Final = bytes.maketrans(bytes(range(32)), _LETTERS)
 _DIGITS: Final = bytes(
@@ -351,6 +353,7 @@ class Signer:
 
     def read_receipt(self, text: str) -> Receipt | None:
         """The content of a receipt, or None if it is invalid."""
+        # The command id is followed by the partition (2 bytes) and the offset (8 bytes).
         raw = _decode(text, RECEIPT_PREFIX, _ID_BYTES + 10 + _TAG_BYTES)
         if raw is None:
             return None

@@ -164,7 +164,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     for fact in decided.facts:
         _apply(rules, state, event, fact, now_ms)
         offering = offering or fact.kind in FREEING
-    while decided.then is not None:
+    while decided.then is not None:  # a follow-up step that needs the facts applied so far
         following = decided.then()
         for fact in following.facts:
             _apply(rules, state, event, fact, now_ms)
@@ -219,6 +219,7 @@ def refuse_record(
 
 
 def _as_read_by(rules_version: int, envelope: Envelope) -> Envelope:
+    """Return the command as a process with this older rules version would have read it."""
     body = as_read_by(rules_version, envelope.body)
     return envelope if body is envelope.body else replace(envelope, body=body)
 
@@ -237,6 +238,7 @@ def _decide(
     arrival = arrival_number(state.generation, offset)
     context = Context(state, cast(EventState, event), envelope, arrival, now_ms, by_registrant)
     decided = step(context, envelope.body)
+    # A verifiable draw (ticket lottery) refuses decisions that would change its locked entries.
     draw = None if event is None else event.event.spec.draw
     return guard_entries(context, decided) if draw is not None and draw.proves_winners else decided
 
@@ -370,6 +372,7 @@ def _promote(
     """
     if event is None or not event.waiting.parties or not limit:
         return []
+    # A waitlisted ticket lapses when its day or slot is over, so time alone can create work.
     may_lapse = rules.ends_lapsed and event.lapses.are_possible
     if event.settled and not offering and not (may_lapse and event.first_lapsed(now_ms)):
         return []
@@ -391,6 +394,7 @@ def _can_promote(state: PartitionState, event: EventState, now_ms: int, *, offer
 
 
 def _apply(rules: RuleSet, state: PartitionState, event: EventState | None, fact: Fact, now_ms: int) -> None:
+    """Add derived data, such as a corrected invoice, to a fact, and apply the fact to the state."""
     if event is not None:
         rules.complete_fact(event, fact, now_ms)
     evolve(state, fact)

@@ -83,6 +83,7 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
     now = f"{local_datetime(now_ms, series.time_zone):{LOCAL_TIME_FORMAT}}"
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
     upcoming = (await api.read(SeriesDatePage, f"/v1/series/{series_id}/dates", **query)).items
+    # An `extra` occurrence is no longer part of the schedule.
     editable = [date for date in upcoming if date.status in _EDITABLE and not date.extra]
     # Prefer an occurrence that has not started, and then one that was not edited individually.
     first = min(

@@ -109,6 +109,7 @@ class Basket:
             return
         requested = self.order()
         requested_seats = [requested[ticket].spot for ticket, _ in numbered]
+        # For each seat, the index of the first seat of its group ticket.
         firsts = first_seats(self._spec, (requested[ticket].category for ticket, _ in numbered))
         for (ticket, _), key in zip(
             numbered, occupancy.choose(pools, requested_seats, firsts=firsts), strict=True

@@ -19,8 +19,7 @@ from veltrix.web.requests import HttpResponse, Sendable
 
 _CHOICE_KINDS: Final = ("choice", "multiple", "boolean", "yes_no")
 _LISTED: Final = (*_CHOICE_KINDS, "text", "long_text", "number")
-"""The kinds of questions that the print dialog receives as `listed`."""
-""""""
+"""The kinds of questions that are preselected in the print dialog."""
 _FILES: Final = {"workbook": "report-workbook", "answers": "answer-list"}
 _QUESTION_FIELD_PREFIX: Final = "q."
 _OVERVIEW_ANSWERS_MAX: Final = 5

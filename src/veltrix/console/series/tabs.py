@@ -211,6 +211,7 @@ def _badges(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> 
             Badge(words["problem"], "bad") if occurrence.problem else Badge(words[occurrence.status], "plain")
         )
         return
+    # An `extra` occurrence was removed from the schedule, but remains because it has registrations.
     if occurrence.status in ("draft", "closed", "cancelled") and not occurrence.extra:
         yield Badge(visitor.text["status"][occurrence.status], "plain")
     if occurrence.status in ("cancelled", "ended"):

@@ -73,6 +73,7 @@ Only forms of earlier releases send `meetup`, `talk` or `concert`.
 """
 FREE: Final = "free"
 USUAL: Final = "meetup"
+"""The preset that applies if the form names no known preset."""
 
 
 def preset_settings(

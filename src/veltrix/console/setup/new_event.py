@@ -80,6 +80,7 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
         body["one_per_email"] = True  # people who lose the link tend to register again
     if price["amount_minor"]:
         body["payment"] = payment_of(fields)
+        # `tax_bp` is the VAT rate in basis points.
         if re.fullmatch(r"\d{1,4}", fields.get("tax_bp", ""), re.ASCII):
             for ticket_type in body["categories"]:
                 ticket_type["tax_percent"] = int(fields["tax_bp"]) / 100

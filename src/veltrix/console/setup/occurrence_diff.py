@@ -62,6 +62,7 @@ class _ValueFormatter:
 
     def shown(self, name: str, value: Any, other: Any) -> str:
         """Format a value. Of lists and translations, only the parts that differ from `other` are included."""
+        # The cancellation deadline and the reminders are given in hours before the start.
         if name in ("returning_until", "reminders"):
             default = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
             hours = default if value is None else value if isinstance(value, list) else [value]
@@ -87,6 +88,7 @@ class _ValueFormatter:
             return ", ".join(self._payment_methods(value))
         if name == "form":
             return self.shown("questions", value["questions"], other.get("questions"))
+        # A waitlist is shown by its size.
         return str(value.get("size", ""))
 
     def _payment_methods(self, payment: Mapping[str, Any]) -> Iterable[str]:

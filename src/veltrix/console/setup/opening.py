@@ -60,9 +60,11 @@ class OpeningPages:
         if fields.get("link"):
             return await change_preview_link(visitor, fields["link"])
         checklist = await checklist_of(visitor, event)
+        # With a payment provider's test key, buyers would get valid tickets without paying.
         if checklist.is_test and not confirmed(fields):
             return ask_confirmation(visitor, event, fields, "open_test", 0)
         with on_problem(_dialog, visitor, fields):
+            # The form of release 0.7 also submits the seller, VAT and refund settings.
             if "tax" in fields and is_paid(event):
                 await save_answers(visitor, event, fields)
                 checklist = await checklist_of(visitor, await read_event(visitor))
@@ -70,6 +72,7 @@ class OpeningPages:
                 refusal = await _dialog(visitor, fields)
                 refusal.status = _NOT_READY
                 return refusal
+            # The "+" makes the idempotency key differ from the key that `save_answers` uses.
             await visitor.api.post(f"/v1/events/{event.id}/open", key=f"{fields.get('key', '')}+")
             if fields.get("all") and event.series:
                 series_fields = fields | {"event": event.id, "what": "open"}

@@ -52,6 +52,7 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
         }
         if submitted["time"] != before.get("time"):
             rows[row].pop("next_date", None)
+    # By default, a time before `MORNING` is after midnight, and so comes last in its day.
     sorted_rows = sorted(
         rows,
         key=lambda row: (

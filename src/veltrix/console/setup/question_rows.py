@@ -183,6 +183,7 @@ def _choices(
     Existing choices have one field each, so edits keep their keys. New choices are entered one per line.
     """
     existing = question["choices"] if question else {}
+    # Choices that were removed earlier get their old key back if their text is entered again.
     former = question["former_choices"] if question else {}
     choices = {
         key: edited_text(text, fields.get(f"{name}.{key}", plain(text)), event)

@@ -156,6 +156,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             )
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
         try:
+            # Each attempt may send a different patch, so it needs its own idempotency key.
             if response := await _send(
                 visitor, event, fields, patch, f"{fields.get('key', '')}{'+' * attempt}"
             ):
@@ -169,6 +170,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             return await _dialog_with_errors(visitor, event, part, merged, problem, faults)
         if part == "item" and "again" in fields:
             return await _next_item(visitor, await read_event(visitor), fields)
+        # A free event has just got its first price, so ask for the VAT rate next.
         if fields.get("from") == "first_price":
             return visitor.redirect(f"/console/events/{event.id}/vat")
         is_current = fields.get(VERSION) in (None, str(event.version))
@@ -276,6 +278,7 @@ async def _next_confirmation(
         return None
     path = f"/v1/series/{event.series}/changes"
     later = await visitor.api.read(LaterDates, path, event=event.id)
+    # Nothing is cancelled here: this preview is read because it also lists the edited occurrence.
     including_this = await visitor.api.read(LaterDates, path, event=event.id, what="cancel")
     dates = [date for date in including_this.dates if date.event == event.id] + later.dates
     preview = {
@@ -328,6 +331,7 @@ async def _dialog(
     dialog_fields = {
         field: text for field, text in current.items() if part.has(field) or field in dict(carried)
     }
+    # Hidden fields. `SEEN` holds hashes of the stored values, by which saving detects concurrent edits.
     state = {
         SEEN: field_hashes(dialog_fields, event.version),
         VERSION: event.version,

@@ -80,6 +80,7 @@ PARTS: Final[Mapping[str, Part]] = {
 
 
 def _terms(returning: str, full_refund_hours: int | None = None) -> Fields:
+    """Return the form fields of a preset refund policy. `returning` is "1" if buyers may cancel."""
     fields = {f"back.{row}.percent": "" for row in range(limits.REFUND_STEPS_MAX)}
     if full_refund_hours is not None:
         fields |= {"back.0.percent": "100", "back.0.hours": str(full_refund_hours)}

@@ -88,6 +88,8 @@ class SettingsSummary:
                     "holds", say("holds", time=self._sentences.duration(payment.online.minutes))
                 )
             if payment.transfer:
+                # `transfers_in_time` stops offering bank transfers when the money could no longer arrive in
+                # time.
                 least_days = limits.TRANSFER_TAKES_MS // limits.DAY_MS if event.transfers_in_time else 0
                 days = max(payment.transfer.ends_days, least_days)
                 until = self._sentences.until(days * 24) if days else say("until_end")
@@ -141,6 +143,7 @@ class SettingsSummary:
                 )
             )
         settings.append(Setting("vat", sentences.vat(), f"{self._base}/vat?from=settings"))
+        # Members who are restricted to certain events cannot read the invoice settings.
         if not self._visitor.member.events:
             details = await invoice_details(self._visitor)
             name = details.name if details else ""

@@ -82,7 +82,7 @@ def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:
     patch = {part: translated[part] for part in _PARTS if translated[part] != before[part]}
     if "form" in patch:
         patch["form"]["version"] += 1
-    if "venue" in patch:  # the event has not moved
+    if "venue" in patch:  # a translated venue must not trigger mails or refunds
         patch |= {"notify": False, "full_refund_until": event.full_refund_until}
     return patch
 

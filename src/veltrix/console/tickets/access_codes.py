@@ -12,6 +12,7 @@ from veltrix.console.tickets.form_values import Row
 from veltrix.formatting.number_parsing import ParseFailure
 
 _DISCOUNT_FIELDS: Final = {PERCENT: "percent", LESS: "amount_minor", PRICE: "price_minor"}
+"""The API field for each kind of discount: a percentage off, an amount off, or a fixed price."""
 
 
 def code_request_body(code: Code) -> dict[str, Any]:
@@ -28,6 +29,7 @@ def code_of(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dic
         code["discount"] = _discount(row, currency)
     if row.changed("until"):
         code["closes_at"] = row.instant("until", zone)
+    # A single code has a limit of `uses`, and a batch has a `count` of single-use codes.
     if "uses" in existing and row.changed("uses"):
         code["uses"] = row.whole("uses")
     if "count" in existing and row.changed("count"):

@@ -41,6 +41,7 @@ _NEW: Final[Mapping[str, Any]] = {
     "minimum_minor": None, "needs_code": False, "tax_parts": [], "worth_minor": None, "card": None,
     "needs_approval": False,
 }  # fmt: skip
+"""The default fields of a new ticket type."""
 _SHARED: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_percent", "opens_at")
 """The fields that all price steps of a ticket type share."""
 _LAST_STEP_FIELDS: Final = {
@@ -48,6 +49,7 @@ _LAST_STEP_FIELDS: Final = {
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
     "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth", "/admits": "admits",
 }  # fmt: skip
+"""The form field that shows the errors of each JSON pointer within a `categories` entry."""
 _EARLIER_STEP_FIELDS: Final = {
     "": "price",
     "/price": "price",
@@ -79,9 +81,11 @@ class TicketTypesParser:
         self._vat = vat_rate(event)
         self._areas = price_areas(event)
         self._house = "" if house_pool(event) in self._areas else house_pool(event)
+        # The price steps of each parsed ticket type, with the final step last.
         self._tickets: list[list[TicketTypeBody]] = []
         self._public_keys: set[str] = set()
         self._is_reordered = False
+        # Form field names for error messages, by price step key plus JSON pointer, or by "pool KEY".
         self._fields: dict[str, str] = {}
         self.delete_fields: dict[str, str] = {}
         """The form field that deleted a ticket type, by the key of each of its price steps."""

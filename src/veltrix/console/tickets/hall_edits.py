@@ -72,6 +72,7 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
     numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
     typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
     aisles = {count_up_to("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
+    # In the plan's text, "_" is a gap, "= NAME" starts a section, and "[POOL]" sets the price area.
     seats = " ".join(
         f"{number} _" if place in aisles else str(number) for place, number in enumerate(numbers, 1)
     )
@@ -112,6 +113,7 @@ def count_up_to(field: str, text: str, maximum: int) -> int:
 def selected_seats(section: Section, selection: str) -> list[Seat]:
     """Return the seats named by a selection such as `A-E; K: 5-8`. Raises `Problem` if there are none."""
     parts = [part for part in selection.split(";") if part.strip()]
+    # The parser needs a seat number, so whole rows get the dummy number 1.
     whole_rows = {
         row
         for row, _ in _parse_rows_and_numbers(section, (f"{rows}: 1" for rows in parts if ":" not in rows))
@@ -155,6 +157,7 @@ def with_edit(hall: Hall, seats: Iterable[Seat], edit: SeatEdit) -> str:
     for section in hall.sections:
         edited = (_edited_row(row, keys, edit) for row in section.rows)
         if rows := tuple(row for row in edited if any(row.cells)):
+            # Drop the reference to the section's best row if that row was removed.
             best = section.best if any(row.name == section.best for row in rows) else None
             sections.append(replace(section, rows=rows, best=best))
     return write_hall(sections) if sections else ""
@@ -165,6 +168,7 @@ def _edited_row(row: Row, keys: Container[str], edit: SeatEdit) -> Row:
     for is_selected, group in groupby(row.cells, lambda cell: cell is not None and cell.key in keys):
         run = list(group)
         if is_selected:
+            # Edit from the aisle inwards, so that a wheelchair space lies at the aisle.
             has_aisle_right = not any(row.cells[len(cells) + len(run) :][:1])
             step = -1 if has_aisle_right and any(cells[-1:]) else 1
             run = list(_edited_run(filter(None, run[::step]), edit))[::step]

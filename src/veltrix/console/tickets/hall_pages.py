@@ -39,6 +39,7 @@ from veltrix.web.requests import HttpResponse
 
 _PLAN: Final = "/events/{event}/seating"
 _FIRST_ROWS: Final = {"rows": "A-H", "seats": "16", "aisles": "8"}
+"""The suggested form values for an event that has no seating plan yet."""
 
 
 class HallPages:
@@ -73,6 +74,7 @@ class HallPages:
             changed = with_hall(event, with_edit(hall, seats, into_area(area)))
             patch = hall_patch(event, changed)
             if all(pool.key != area for pool in event.pools):
+                # `with_hall` may have given the new area the key of an area that it replaces.
                 area = parse_hall(changed.hall or "").spots[seats[0].key].pool
                 patch |= area_ticket_patch(changed, area, fields, visitor.fmt.now_ms)
             return await _save(visitor, event, patch, fields)

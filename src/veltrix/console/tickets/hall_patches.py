@@ -76,6 +76,7 @@ def area_ticket_patch(event: EventOut, area: str, submitted: Fields, now_ms: int
     The patch creates a ticket type if the area has none.
     """
     fields = fields_of(event, submitted["lang"], now_ms) | {"lang": submitted["lang"]}
+    # Fill in the form of the Tickets page, whose rows `t0.`, `t1.`, … are the ticket types, and parse it.
     rows = Row(fields, {}).rows("t")
     prefix = next((row.prefix for row in rows if row.text("area") == area), f"t{len(rows)}.")
     row_fields = {

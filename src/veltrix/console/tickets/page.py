@@ -94,6 +94,7 @@ class TicketPages:
                 ):
                     return confirmation
                 path = f"/v1/events/{event.id}"
+                # Each attempt may send a different patch, so it needs its own idempotency key.
                 await visitor.api.patch(path, patch.body, key=key + "+" * attempt, version=event.version)
             except Problem as problem:
                 if problem.code in OUTDATED and patch.body:
@@ -174,9 +175,11 @@ async def _page(
     view, faults = TicketsView(visitor, event, await _sales(visitor, event)), faults or {}
     fields = fields | {"lang": visitor.language}
     form = {"key": visitor.new_key(), "version": event.version}
+    # Hashes of the stored values, by which saving detects concurrent edits.
     form["seen"] = field_hashes(_fields(visitor, event), event.version)
     row, dialog = _open_row_or_dialog(fields, faults)
     visible_prefixes = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
+    # The errors whose input is not visible on the page.
     unplaced = [
         " · ".join(filter(None, (_title_of(view, fields, name), text)))
         for name, text in faults.items()

@@ -32,6 +32,7 @@ from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.schemas.events import EventOut
 
 _CODES: Final = {"c": "access_codes", "b": "code_batches"}
+"""The API field for each prefix letter of the form's code rows."""
 _NEW_CODE: Final[Mapping[str, Any]] = {
     "label": "", "categories": [], "discount": None, "locks": False, "opens_at": None, "closes_at": None
 }  # fmt: skip

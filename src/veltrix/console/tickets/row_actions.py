@@ -34,6 +34,7 @@ def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     """Return the fields with the row named `edit` open, or with a new open row of the prefix letter `add`."""
     if add in LETTERS:
         rows = Row(fields, {}).rows(add)
+        # If all existing tickets are valid only for their time slots, the new ticket is too.
         inherited = ["slots_only"] if rows and all(row.text("slots_only") for row in rows) else []
         return fields | {f"{add}{len(rows)}.{name}": "1" for name in ("open", *inherited)}
     row = find_row(fields, edit)
@@ -79,5 +80,6 @@ def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str
     rows = Row(fields, {}).rows(row_name[0])
     prefixes = [other.prefix for other in rows if other.text("key") not in hidden_keys - {row.text("key")}]
     index = min(max(prefixes.index(row.prefix) + _MOVES[action], 0), len(prefixes) - 1)
+    # Swap the sort positions (`place`) of the two rows.
     own, other = f"{row.prefix}place", f"{prefixes[index]}place"
     return fields | {own: fields.get(other, ""), other: fields.get(own, "")}

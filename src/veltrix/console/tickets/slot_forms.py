@@ -59,6 +59,7 @@ def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
     for line in filled:
         title, comma, place = line.replace("\t", ",").rpartition(",")
         title, place = (title.strip(), place.strip()) if comma else (place, "")
+        # Leave four characters for a numeric suffix.
         key = unique_key(short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", taken)
         taken.add(key)
         rows.append((key, title, place))
@@ -129,6 +130,7 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> li
         return chosen or [ticket["key"] for ticket in tickets]
     for ticket in tickets:
         if form.text("kind") == ONLY:
+            # With an empty list of days, the ticket is valid only for its booked slots.
             ticket.setdefault("days", [])
     currency = currency_of(event)
     price = {"amount_minor": valid_number(form.amount("price", currency), "price"), "currency": currency}

@@ -119,6 +119,7 @@ class SlotPages:
                 body = {"slots": [slot.key for slot in slots]}
                 await visitor.api.post(f"/v1/events/{event.id}/slots/cancel", body, key=fields.get("key", ""))
             else:
+                # A slot's key has the form ROW/NUMBER.
                 numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
                 await _save(visitor, event, without_slots(event, row.settings, numbers), fields)
         return visitor.redirect(_path(event, row if slot_key and event.status != "draft" else None), "saved")
@@ -129,6 +130,7 @@ def _path(event: EventOut, row: SlotRowView | None = None) -> str:
 
 
 def _kind_of(event: EventOut, row: SlotRowView) -> str:
+    """Return how the row's slots are sold: as entry times, as add-ons, or as the only thing to attend."""
     tickets = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
     if any(ticket.key in row.settings.categories for ticket in tickets):
         return ENTRY

@@ -121,6 +121,7 @@ class TicketsView:
         self._fmt = visitor.fmt
         self._event = event
         self._sales = sales
+        # The optional inputs that do not apply to this event.
         self._unavailable = {"approval"} if event.series or event.id.startswith(SERIES) else set()
         if len(event.days) <= 1:
             self._unavailable.add("days")
@@ -161,6 +162,7 @@ class TicketsView:
     def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
         letter, key, requested = row.prefix[0], row.text("key"), row.text("options").split()
         chosen = [name for name in self.names if row.text(f"for.{name}")]
+        # The option `for` selects ticket types. A code for a single type uses the field `only` instead.
         used = {"for"} if len(chosen) > (0 if letter == "x" else 1) else set()
         if any(row.text(f"day.{day}") for day in self.days) or f"{row.prefix}days" in faults:
             used.add("days")

@@ -14,6 +14,7 @@ def spread(amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1) 
     parts: dict[_Key, int] = {}
     for key, weight in weights.items():
         weight_so_far += weight
+        # Round the cumulative share to the nearest coin, halves up, so that rounding errors do not add up.
         coins = (2 * amount_minor * weight_so_far + total_weight * coin_minor) // (
             2 * total_weight * coin_minor
         )

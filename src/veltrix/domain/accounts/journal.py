@@ -151,6 +151,7 @@ _OFFSET = _Side(Pot.DISPUTED, kind=EntryKind.CHARGEBACK_OFFSET)
 
 
 def charges_between(before: Account, after: Account, today: str) -> tuple[Charge, ...]:
+    """Return a row for each charge that differs between two states of an account, split by VAT rate."""
     before, after = before.booked(), after.booked()
     if before.charges == after.charges:
         return ()
@@ -164,6 +165,10 @@ def charges_between(before: Account, after: Account, today: str) -> tuple[Charge
 
 
 def entries_between(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+    """Return the movements of money between two states of an account, excluding test payments.
+
+    A payment that was booked and is now marked as a test payment is reversed first.
+    """
     if not after.test_payments:
         return _real_entries(before.booked(), after, today)
     corrected = replace(before, test_payments=before.test_payments + after.test_payments)
@@ -235,6 +240,7 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
     for payment_id, sides in changes.items():
         kind = EntryKind.PAYMENT if arrived[payment_id] > 0 else EntryKind.REVERSAL
         sides[_Side(Pot.OUTSIDE, kind=kind)] -= arrived[payment_id]
+        # Any remaining difference is money that moved to or from another registration.
         sides[_TRANSIT] -= sides.total()
     return changes
 

@@ -55,6 +55,7 @@ class CreateEvent:
 
     spec: EventSpec
     hash_key: str
+    """The id of the vault key for the event's keyed hashes, such as those of e-mail addresses."""
 
 
 @dataclass(frozen=True, slots=True)

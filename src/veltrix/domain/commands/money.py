@@ -39,19 +39,24 @@ class RecordPayment:
     question: str | UnsetType = UNSET
     """The id of the unmatched payment that this command resolves (see `QuestionPayment`)."""
     refund_failed: bool | UnsetType = UNSET
+    """Whether the amount is that of a refund that failed."""
     practice: bool | UnsetType = UNSET
     mistaken: bool | UnsetType = UNSET
+    """Whether a negative amount reverses a payment that was recorded by mistake."""
     moved: bool | UnsetType = UNSET
     """Whether a single mail announces the payment for several occurrences."""
     day: str | UnsetType = UNSET
     """The local date of the payment, if earlier than today."""
     told: bool | UnsetType = UNSET
+    """For a refund, the older equivalent of `RecordRefund.announced`."""
     of_giver: bool | UnsetType = UNSET
+    """Whether the money is that of a previous holder, who has transferred the ticket."""
     payment: str | UnsetType = UNSET
     """The payment id, which is shared if one payment is split among several occurrences."""
     payer: str | UnsetType = UNSET
     """The payer's order id."""
     device: str | UnsetType = UNSET
+    """The id of the door staff's device that took the payment."""
     test: bool | UnsetType = UNSET
     """The payment was made with a provider's test key."""
 
@@ -229,6 +234,7 @@ class IssueInvoice:
 
     registration: str
     prefix: str
+    """The prefix of the invoice number."""
     language: str
     """The language of the titles on the invoice."""
     box: EncryptedPayload

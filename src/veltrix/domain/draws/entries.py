@@ -41,7 +41,9 @@ class Entries:
         """The mailbox hashes of the listed entries."""
         self.undecided: set[str] = set()
         self.listed: dict[str, Entry] = {}
+        # The seats won so far, by pool key.
         self._won = Counter[str]()
+        # A heap of the late entries, as (arrival number, registration id).
         self._late: list[tuple[int, str]] = []
         self._turns: Iterator[Turn] | None = None
         self._turn: Turn | None = None
@@ -88,5 +90,6 @@ class Entries:
         ranking = protocol.drawn_order(
             protocol.seed(draw.secret, draw.list_hash, draw.signature), registration_ids
         )
+        # Redistribute the entries' arrival numbers by rank, so that the waitlist follows the drawn order.
         arrivals = sorted(entry.arrival for entry in self.listed.values())
         return map(Turn, [registration_ids[entry] for entry in ranking], arrivals, range(1, len(ranking) + 1))

@@ -111,6 +111,7 @@ class DrawProgress:
 
     @property
     def awaits_relay(self) -> bool:
+        """Whether the draw still needs a relay's latest round in order to choose the deciding round."""
         return bool(self.pools) and self.awaited_round is not None and self.round_fixed_ms is UNSET
 
     @property

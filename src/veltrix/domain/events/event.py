@@ -2,6 +2,9 @@
 
 `EventSpec` holds the organizer's settings, and `validation.py` checks them. The stored field `categories`
 holds ticket types or their keys, and `card` the terms of a pass.
+
+A field marked `ADDED_LATER` is not serialized while it has its default, so old events keep their bytes. In
+`setting(...)`, `since` is the first version of the business rules that supports the field.
 """
 
 from __future__ import annotations
@@ -395,7 +398,9 @@ class EventSpec:
     hides_details: bool = setting(False, since=12)
     """With `invited_only`, strangers see no venue, description or programme."""
     transfers_in_time: bool = setting(False, since=12)
+    """Whether bank transfer is offered only while the money can still arrive in time."""
     transfer_grace_days: int = setting(0, since=12, most=limits.PAYMENT_DAYS_MAX)
+    """For how many days after its due date an unpaid bank transfer keeps its seats."""
     prorated: bool = setting(False, since=12)
     """Late joiners pay for the remaining days only."""
     quantity_discounts: tuple[QuantityDiscount, ...] = field(default=(), metadata=ADDED_LATER)
