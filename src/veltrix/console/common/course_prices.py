@@ -34,6 +34,8 @@ async def course_prices(visitor: Visitor, event: EventOut) -> list[str]:
 async def events_of_course(visitor: Visitor, series: str) -> dict[str, EventOut]:
     """Return a course's events, including past ones, by planned start time.
 
+    Occurrences that were removed from the schedule (`extra`) are left out.
+
     The result is empty while events are being created or updated, because their total would be wrong.
     """
     if await running_update(visitor.console.jobs, visitor.member.organizer, series):

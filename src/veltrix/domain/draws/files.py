@@ -15,7 +15,11 @@ from veltrix.domain.draws.protocol import Seats, entry_id, list_file, list_hash,
 
 
 def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType) -> list[str]:
-    """Return the header lines of the entry list. Version 1 of the protocol has no pools and no header."""
+    """Return the header lines of the entry list.
+
+    They count the removed entries, each pool's seats in the draw, and its seats taken outside the draw.
+    Version 1 of the protocol has no pools and no header.
+    """
     if not pools:
         return []
     return [
