@@ -251,6 +251,7 @@ async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monk
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
 def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
     """The process is killed after each of its writes in turn. Two tickets are never valid together."""
+    intermediate_states = {("confirmed", "held"), ("cancelled", "held")}
 
     async def start_counting_writes(process):
         IN_REQUEST.set(True)
@@ -259,29 +260,36 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
     async def scenario(simulation):
         platform, interrupted = simulation.platform, set()
         _, (origin, target, *_) = await priced_series(platform, access_codes=[HALF_PRICE_CODE])
-        for writes in range(1, 40):
-            link = await paid_order(platform, origin, f"P{writes}", access_code="HALF")
+        writes = 1
+        for orders in range(1, 40):
+            link = await paid_order(platform, origin, f"P{orders}", access_code="HALF")
             process = Process(simulation)
             await process.run(start_counting_writes(process))
             process.writes_left = writes
             if await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target}):
-                return interrupted
+                if interrupted >= intermediate_states:
+                    return
+                # The main process claimed the job first, and made the remaining writes. Try again.
+                process.kill()
+                await asyncio.sleep(120)
+                continue
+            writes += 1
             await asyncio.sleep(0.2)
             statuses = [
                 status
                 for event in (origin, target)
-                for status in (await simulation.statuses(event))[writes - 1 :]
+                for status in (await simulation.statuses(event))[orders - 1 :]
             ]
             assert statuses.count("confirmed") <= 1
             interrupted.add(tuple(statuses))
             await asyncio.sleep(120)
             statuses = await simulation.statuses(origin) + await simulation.statuses(target)
-            assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == writes
+            assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == orders
             payment = (await registration(platform, await move(platform, link, target)))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
-        pytest.fail("the request never ends")
+        pytest.fail(f"the request never ends, or was interrupted only in the states {interrupted}")
 
-    assert simulate(scenario, seed, rules) >= {("confirmed", "held"), ("cancelled", "held")}
+    simulate(scenario, seed, rules)
 
 
 def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
