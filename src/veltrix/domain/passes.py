@@ -111,6 +111,7 @@ def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]
     """The period of service for an invoice, in local time: the event, a late joiner's days, or the validity
     of a pass."""
     if not pass_terms_of(spec, registration):
+        # With prorated prices, the buyer pays only for the days that remained at the purchase.
         coming = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
         return (coming[0] if coming else spec).starts_local, spec.ends_local
     days = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)

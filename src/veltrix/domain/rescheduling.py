@@ -64,6 +64,7 @@ def _shifted_item(
     starts = datetime.fromisoformat(existing_time(item_start(before, item) + shift, after.time_zone))
     moved = replace(item, time=f"{starts:%H:%M}")
     period = item_period(after, item)
+    # By default, a time at night falls on the calendar date after the item's day.
     default_next_date = is_night(moved.time, period.starts_local)
     later_days = (starts.date() - item_date(after, item)).days
     if not period.key and later_days != default_next_date:
@@ -72,6 +73,7 @@ def _shifted_item(
         raise ValueError("the item would be on a date that its day does not have")
     if row := item.slots:
         shift_days = (item_date(after, moved) - item_date(before, item)).days
+        # Weekdays are numbered from 1 to 7.
         weekdays = sorted((weekday - 1 + shift_days) % 7 + 1 for weekday in row.weekdays)
         moved = replace(moved, slots=replace(row, weekdays=tuple(weekdays)))
     return replace(moved, next_date=None if later_days == default_next_date else bool(later_days))
@@ -105,6 +107,7 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
         if ticket_type.window is None or ticket_type.withdrawn:
             return ticket_type
         has_closed = (ticket_type.window.closes_ms or limits.CLOCK_MAX_MS) <= now_ms
+        # A ticket type that another type follows (`after`) is a price step, such as an early-bird price.
         if has_closed and any(later.after == ticket_type.key for later in spec.categories):
             return ticket_type
         return replace(ticket_type, window=sale(ticket_type.window))

@@ -121,6 +121,7 @@ class DoorPaymentOperations:
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id)
         if body.all_dates:
             return await self._record_for_booking(commands, registration, body)
+        # A retry skips the amount check, because its first attempt has already changed the balance.
         if not (body.offline or _is_amount_allowed(event, registration, body)) and (
             await self._queries.decision(commands.command_id("scan")) is None
         ):
@@ -134,6 +135,7 @@ class DoorPaymentOperations:
             source=body.source,
             device=await commands.device(),
         )
+        # Schedule any background checks that the command needs, such as for a refund, before submitting it.
         await self._submitter.announcer.announce(event.organizer, registration, payment)
         # The fingerprint omits `offline`, because a phone that lost its network retries the same payment with
         # that flag set.

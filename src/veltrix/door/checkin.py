@@ -31,7 +31,9 @@ from veltrix.web.problems import EarlierCheckIn, FieldFault, OtherEvent, Problem
 from veltrix.web.requests import HttpRequest, JsonResponse
 
 _ROUTE: Final = "POST /v1/events/{event}/check-ins"
+# Extracts the device and the time from the detail of an `already_checked_in` refusal.
 _EARLIER_CHECK_IN: Final = re.compile(r"checked in (?:by (\S+) )?at (\d+)")
+# The most events that are searched for a ticket that is not valid for the scanned event.
 _OTHER_EVENTS_MAX: Final = 200
 _SCAN_MAX_CHARS: Final = 500
 
@@ -102,6 +104,7 @@ class CheckInOperations:
         event = cached_event.event
         scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
         identity = self._submitter.request(request, _ROUTE)
+        # The client's `scan_id` serves as the idempotency key.
         identity.generated_key = False
         # A repeated scan may have another time, but must have the same ticket, direction and list.
         content = [_ROUTE, str(claim.seat), str(claim.holder), str(body.undo)]
@@ -159,6 +162,7 @@ class CheckInOperations:
             else await queries.events(organizer, "", _OTHER_EVENTS_MAX)
         )
         for view in filter(None, views):
+            # Restores from backup skip holder versions; `floors` are the versions at which counting resumed.
             other_event, floors = view.event, (1, *view.counters.holder_floors)
             if (
                 other_event.organizer == organizer

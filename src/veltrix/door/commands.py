@@ -53,6 +53,7 @@ _Result = TypeVar("_Result")
 
 def registration_after(decided: DecidedCommand) -> Registration | None:
     """Return the registration after the command, or None if the command changed nothing."""
+    # `own` is the command's own change, as opposed to waitlist promotions in the same decision.
     return None if decided.own is None else decided.own.fact.registration
 
 
@@ -114,6 +115,7 @@ class DoorCommands:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
             raise
+        # The command was not decided in time. The device can safely retry it.
         if isinstance(decided, QueuedCommand):
             raise Problem("overloaded").retry_after(5)
         if decided.decision.outcome is not Outcome.ACCEPTED:
@@ -137,6 +139,7 @@ class DoorCommands:
         person_hash = self.cached_event.hashes.person(
             email_spellings("/email", email)[0] if email else register_id
         )
+        # Encrypt the buyer's data under a fresh key from the pool of prepared keys, waiting if it is empty.
         key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
@@ -194,6 +197,7 @@ class DoorCommands:
         """Check in the ticket at this index of `registration.seats`, or undo that."""
         caller, ticket = self.request.organizer_key.id, registration.seats[index]
         scan = CheckIn(ticket.number, ticket.holder, self.scan_id, undo=undo, list_key=list_key or UNSET)
+        # Record the device or member that scanned. Ids with the prefix `KEY` are API keys and are left out.
         if not undo and not caller.startswith(KEY):
             scan = replace(scan, device=caller)
         return await self.submit(f"{'undo ' if undo else ''}check in{f' {index}' if index else ''}", scan)

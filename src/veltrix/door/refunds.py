@@ -100,6 +100,7 @@ class DoorRefundOperations:
             self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, ticket.number
         )
         already_refunded = await self._already_refunded(commands)
+        # This first preview ignores fees: it only checks that something was paid at the door.
         paid_at_door = _refundable(
             _preview_cancellation(event, registration, numbers) if is_valid else registration, numbers
         )

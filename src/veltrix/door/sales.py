@@ -213,6 +213,7 @@ class DoorSaleOperations:
             if numbered is None or decision.subject != registration.id:
                 continue
             device = numbered.fact.device
+            # A sale without an e-mail address uses the hash of its command id as the person.
             if registration.person == cached_event.hashes.person(decision.command):
                 device = device or caller
             elif decision.rules_version < Since.BOX_OFFICE:

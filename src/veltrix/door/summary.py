@@ -45,6 +45,7 @@ class DoorSummaryOperations:
         problems=("unknown_event",),
     )
     async def read(self, key: ApiKey, event: Event) -> DoorSummaryOut:
+        # Bring the journal up to date, so that the totals include the latest sales.
         await self._journal.catch_up()
         addons = {
             ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is not None
@@ -69,6 +70,7 @@ class DoorSummaryOperations:
         """Return the tickets of confirmed registrations that are still unpaid and not checked in."""
         confirmed, due = frozenset({RegistrationStatus.CONFIRMED}), frozenset({PaymentState.DUE})
         row_filter = Filter(event.id, confirmed, payments=due, checked_in=False)
+        # The cursor -1 starts at the first registration.
         registrations = await self._queries.registrations(row_filter, -1, limits.DOOR_RESERVATIONS_SHOWN)
         parties = await self._tickets.tickets_of(registrations)
         return [ticket for party in parties for ticket in party if ticket.code]

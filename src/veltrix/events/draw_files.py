@@ -35,6 +35,7 @@ _log = get_logger("registration")
 
 _LIST_HEADERS: Final = [(b"vary", b"Accept-Encoding"), (b"x-content-type-options", b"nosniff")]
 _RETRY_S: Final = 5
+# The number of entries to process before yielding to the event loop.
 _STEP_ENTRIES: Final = 2_000
 
 
@@ -99,6 +100,7 @@ class DrawFileOperations:
         headers = [(b"cache-control", b"public, max-age=0, s-maxage=%d" % limits.PAGE_SHARED_S)]
         view = await self._public_view(request)
         proof = draw_proof(view.event, self._clock.now_ms(), self._settings.current.beacon_public_key)
+        # This protocol version publishes the counts of removed entries even before entries close.
         if proof.protocol == protocol.VERSION_3:
             proof.removals = proof.removals or view.counters.removals
         response = json_response(proof, headers=headers)

@@ -145,6 +145,7 @@ class DrawWorker:
             elif event_id not in self._working:
                 self._working.add(event_id)
                 tasks.create_task(self._try_step(pending), name="draws/step")
+        # Report the delay of the most overdue step as a metric.
         self._meters.oldest_due("draw", overdue_ms / 1000)
         return pause_s
 
@@ -173,6 +174,7 @@ class DrawWorker:
         if draw is None:
             return CloseDraw()
         if draw.revealed_ms is not None:
+            # This command also decides the next batch of drawn entries.
             return ContinuePromotions()
         if draw.awaits_publication:
             return ConfirmPublication()

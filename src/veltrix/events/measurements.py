@@ -113,4 +113,5 @@ class Measurements:
                 return MeasurementStatus.RUNNING
             if age_s < limits.PLAN_MEASURING_EVERY_S:
                 return MeasurementStatus.MANUAL
+        # Do not run a benchmark while the server is under heavy load.
         return MeasurementStatus.BUSY if self._is_rush() else MeasurementStatus.POSSIBLE

@@ -54,6 +54,7 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
         return card
     schedule = describe_days(spec.days, spec.time_zone, fmt, is_cancelled=is_cancelled)
     when, starts_ms = event_time(spec, fmt), spec.starts_ms()
+    # Only an event with non-consecutive days has `tiles` (calendar icons). Show its first or next day.
     if schedule and schedule.tiles:
         days = spec.coming_days(fmt.now_ms) if schedule.has_begun else spec.scheduled_days()
         starts_ms = days[0].starts_ms(spec.time_zone)

@@ -139,6 +139,7 @@ class _Parser:
 
         Text from Word has no indentation, so the marker style decides.
         """
+        # An item is nested in every open item that is indented at least two columns less.
         outer = sum(item.indent + 2 <= indent for item in self._open_items)
         peers = [item.marker for item in self._open_items[outer:] if item.indent <= indent + 1]
         styles = [peer.style for peer in peers]

@@ -28,8 +28,10 @@ _CHARS_MAX: Final = 60
 _DIGITS: Final = re.compile(r"(?:(?<![^\W\d_])[.,])?\d[\d.,' ]*")
 _NO_CENTS: Final = re.compile(r"(?<=\d)[.,:] ?(?:--?|=)(?=\D*$)")
 """Matches the suffix of `219,-`, which means "no cents" and is not a minus sign."""
+# With three decimal places, as in KWD, a fraction looks like a group of thousands.
 _FRACTION_OF_THREE: Final = 3
 _WHOLE_DIGITS_MAX: Final = 18
+# A numeric form answer as it is stored, without thousands separators.
 _ANSWER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
 
 
@@ -113,6 +115,7 @@ _LABELS: Final = frozenset(
         "totaal",
     ]
 )
+# Substitutions that normalize a typed amount before it is parsed.
 _TYPING_HABITS: Final = (
     (re.compile(r""""|(?<!\d)'|'(?!\d)"""), " "),  # quotes
     (re.compile(r"^ +|(?<=\S) *[.,;!]? *$"), ""),  # the end of a sentence

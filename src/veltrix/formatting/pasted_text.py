@@ -21,6 +21,7 @@ _TO_ASCII: Final = str.maketrans(
 _OTHER_DIGIT: Final = re.compile(r"(?![0-9])\d")
 _KANA_DASH: Final = re.compile(r"(?<=\d)[\u30fc\uff70]")
 """Japanese keyboards type the long vowel mark with the key of the hyphen."""
+# The characters to strip from both ends of a value.
 _AROUND: Final = " \"'()[]<>*.,;:!?\u2022"
 
 

@@ -48,6 +48,7 @@ def needs_postcode(country: str) -> bool:
 def normalize_postcode(typed: str, country: str) -> str:
     """Normalize a postcode: `n11aa` to `N1 1AA`, `00950` to `00-950`, `D-20457` to `20457`."""
     rules, plain = _rules(country), " ".join(typed.split())
+    # In the country data, `zip` is the postcode pattern and `zipex` a list of examples.
     pattern, compact = rules.get("zip"), "".join(filter(str.isalnum, plain)).upper()
     if not pattern:
         return plain
@@ -68,6 +69,7 @@ def address_lines(address: PostalAddress) -> list[str]:
     rules, city = _rules(address.country), address.city.strip()
     values = {"A": address.street.strip(), "C": city, "S": _region(address, code), "Z": code}
     is_local = _EAST_ASIAN.search(address.street + city) is not None
+    # `fmt` is the layout for the local script, and `lfmt` the layout for Latin script.
     layout = (None if is_local else rules.get("lfmt")) or rules.get("fmt", _DEFAULT_LAYOUT)
     prefix = rules.get("postprefix", "")
     if address.country not in _KEEPS_PREFIX or not code[:1].isdigit():
@@ -117,6 +119,7 @@ def _region(address: PostalAddress, code: str) -> str:
     rules, region = _rules(address.country), address.region.strip()
     if address.country not in _REGION_BY_POSTCODE:
         return "" if fold_name(region) == fold_name(address.city) else region
+    # The country data lists the regions' abbreviations, names and postcode patterns, separated by "~".
     keys, names, patterns = (rules.get(f"sub_{name}", "").split("~") for name in ("keys", "names", "zips"))
     by_name = {fold_name(name): key for key, name in zip(keys * 2, keys + names, strict=False)}
     by_code = [

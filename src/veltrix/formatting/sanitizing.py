@@ -58,18 +58,22 @@ _UNSPACED: Final = re.compile(
     "[\u0e00-\u0fff\u1000-\u109f\u1780-\u17ff\u1950-\u1aaf\ua9e0-\ua9ff\uaa60-\uaadf]"
 )
 _MONGOLIAN: Final = re.compile("[\u1800-\u180a\u1810-\u18af]")
+# The letters from which Korean syllables are composed.
 _JAMO: Final = re.compile("[\u1100-\u115e\u1161-\u11ff\ua960-\ua97f\ud7b0-\ud7ff]")
 _HEBREW_POINT: Final = re.compile("[\u0591-\u05c7]")
+# A black flag followed by invisible tag characters is a regional flag emoji, such as Scotland's.
 _FLAG: Final = "\U0001f3f4"
 _FLAG_TAGS: Final = re.compile("[\U000e0030-\U000e0039\U000e0061-\U000e007a]{2,6}\U000e007f")
 
 _POP: Final = "\u202c"
 _POP_ISOLATE: Final = "\u2069"
+# Maps each control character that opens a text direction to the character that closes it.
 _OPENING: Final = dict.fromkeys("\u202a\u202b\u202d\u202e", _POP) | dict.fromkeys(
     "\u2066\u2067\u2068", _POP_ISOLATE
 )
 _OVERRIDES: Final = "\u202d\u202e"
 _HYPHENS: Final = dict.fromkeys(map(ord, "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"), "-")
+# Replacements from typographic to ASCII spellings; `_TYPESET` has the reverse.
 _TYPEWRITTEN: Final = (
     *(("ä", "ae"), ("ö", "oe"), ("ü", "ue")),
     *((quote, "'") for quote in "\u2019\u2018\u00b4`"),
@@ -210,6 +214,7 @@ def _effective_chars(
             keep = not joined and _joiner_has_effect(char, previous_char, next_char)
             joined = joined or keep
         else:
+            # Keep only one such character, except after a different Mongolian selector (U+180B to U+180F).
             alone = not last or ("\u180b" <= last <= "\u180f" and char != last)
             keep = alone and _has_effect(char, previous_char, next_char, hyphens)
         if keep:

@@ -54,6 +54,7 @@ def describe_days(
     dates = [date.fromisoformat(day.starts_local[:10]) for day in scheduled]
     ((hours, _),) = Counter(_hours(day, zone, fmt) for day in scheduled).most_common(1)
     notes = [note for day in days if (note := _note(day, hours, zone, fmt))]
+    # Consecutive days are described as one date range.
     if (dates[-1] - dates[0]).days < count:
         span = scheduled[0].starts_local, scheduled[-1].ends_local, zone
         brief = fmt.days(*span)

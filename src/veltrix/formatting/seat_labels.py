@@ -59,6 +59,7 @@ def area_label(hall: Hall, pool: str, language: str) -> str:
 
 def _listed(numbers: list[str], language: str) -> str:
     runs: list[list[str]] = []
+    # Sort numerically by comparing lengths first. A number may end in a letter, as in "12a".
     for number in sorted(numbers, key=lambda number: (len(number.rstrip("abAB")), number)):
         if not (runs and number.isdecimal() and runs[-1][-1] == str(int(number) - 1)):
             runs.append([])

@@ -36,6 +36,7 @@ from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.web.problems import Problem
 
+# A placeholder for the encrypted personal data, which the rules never read.
 _EMPTY_PAYLOAD: Final = EncryptedPayload("", "", 1, b"")
 
 
@@ -59,6 +60,7 @@ class DryRun:
     @staticmethod
     async def load(queries: Queries, clock: Clock, cached_event: CachedEvent) -> DryRun:
         """Load the event with its waitlist."""
+        # `head` is the processing position of the event's log partition, with its time and rules version.
         view, head = await queries.event(cached_event.event.id), await queries.head(cached_event.partition)
         if view is None:
             raise Problem("unknown_event")
@@ -105,6 +107,8 @@ class DryRun:
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )
+        # `judge` applies the rules and updates the state. `own_seq` identifies the change made for this row,
+        # as opposed to waitlist promotions in the same decision.
         result = judge(self._state, envelope, self._state.next_offset, now_ms)
         decision = result.decision
         if decision.own_seq is None:

@@ -88,6 +88,7 @@ class DuplicateFinder:
         Raises `Problem` on timeout.
         """
         partition = self._cached_event.partition
+        # Wait for the processed position (`head`) to reach the current end of the log.
         _, end_offset = await self._ports.log.bounds(partition)
         until_s = self._ports.clock.monotonic_s() + self._gateway.wait_default_s
         while True:
@@ -161,6 +162,7 @@ class DuplicateFinder:
         ]
         if not facts:
             return []
+        # `box` is the encrypted personal data, which contains the name.
         payloads = [original.box for _, original in facts]
         people = await decrypt_payloads(self._ports.vault, event, payloads)
         registrations = await queries.registrations(Filter(event, None, person), -1, limits.PAGE_MAX_ROWS)

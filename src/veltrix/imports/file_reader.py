@@ -49,6 +49,7 @@ _LIMITS: Final = Limits(
     limits.SPREADSHEET_READ_CPU_S,
     limits.SPREADSHEET_READ_TOTAL_S,
 )
+# The validation error code for each way in which the reader process can fail.
 _FAULT_BY_LIMIT: Final = {
     Limit.MEMORY: "large_workbook",
     Limit.SIZE: "large_workbook",

@@ -68,6 +68,7 @@ _RETRY_S: Final = 0.5
 _BATCH_SIZE: Final = 100
 """Rows that are validated without a pause for other requests."""
 _PREFETCH_ROWS: Final = 32
+# The length at which a preview truncates names, addresses and ticket types.
 _SHOWN_CHARS: Final = 254
 _encoder = msgspec.json.Encoder()
 
@@ -334,6 +335,7 @@ class ImportRun:
                 continue
             if sum(row.count for row in spec.slot_rows if ticket_type.key in row.categories) > 1:
                 return [FieldFault(f"/seats/{index}/slot", "slot_assigned")]
+            # A ticket that is valid on no day admits only through its add-ons.
             if ticket_type.valid_days == () and not (ticket.timed_addons or ticket.addons):
                 return [FieldFault(f"/seats/{index}/timed_addons", "slot_unassigned")]
         return []

@@ -33,6 +33,7 @@ class SeatPlanner:
         }
         pools = list(pool_by_ticket.values())
         if pools and self._occupancy.has_room_for(pools):
+            # `firsts` identifies the group of each ticket by the index of the group's first ticket.
             firsts = first_seats(self._spec, (register.categories[index] for index in pool_by_ticket))
             seats = self._occupancy.choose(pools, near=list(filter(None, wishes)), firsts=firsts)
             self._occupancy.take(seats)

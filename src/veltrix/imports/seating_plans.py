@@ -90,12 +90,14 @@ class SeatingPlanOperations:
             )
         try:
             if any(row.name.startswith(TABLE_MARK) for row in rows):
+                # The plan belongs to no event yet, so check the rules version of log partition 0.
                 await self._gateway.require_rules(0, Since.TABLES)
         except Problem:  # the active rules version has no tables, so import them as rows
             rows = [row._replace(name=row.name.removeprefix(TABLE_MARK)) for row in rows]
         try:
             hall = write_hall(parse_sections(_lines(rows)))
         except HallError as error:
+            # The generated text has two lines per row, numbered from 1.
             raise UnreadablePlan(plan.columns, _fault(error, rows[(error.line - 1) // 2])) from None
         return SeatingPlanOut(hall, plan.columns, plan.unused_cells, plan.unused_sheets)
 

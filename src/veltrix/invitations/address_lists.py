@@ -22,13 +22,18 @@ from veltrix.spreadsheets.layouts import layout_key
 from veltrix.spreadsheets.reader_protocol import ReadOptions, UnreadableFile
 from veltrix.spreadsheets.registration_rows import addresses_in, full_name, last_names_first
 
+# Maps Unicode variants of @, separators, spaces and line breaks to ASCII, and drops byte order marks.
 _PLAIN: Final = str.maketrans(
     "\uff20\uff0c\u3001\u060c\uff1b\u061b\u00a0\r\u2028\u2029", "@,,,;; \n\n\n", "\ufeff"
 )
+# A quoted spreadsheet cell without an address, which may contain line breaks.
 _QUOTED_CELL: Final = re.compile(r'(?<![^\n\t,;|])"[^"@]{0,400}"(?![^\n\t,;|])')
+# A line break within the name of a recipient in a wrapped mail header.
 _WRAPPED_NAME: Final = re.compile(r"(>[,;][^<>@\n]{0,200}[^<>@\s]) ?\n(?=[^<>@\n]{0,200}<)")
+# An address followed by its own link, as in `ada@example.org <mailto:ada@example.org>`.
 _REPEATED_LINK: Final = re.compile(r"(?<![\w.+-])([\w.+-]+@[\w.-]+)\]? ?[<(\[]mailto:\1[>)\]]")
 _MAY_BE_HEADINGS: Final = re.compile("mail|courriel|name|nom", re.IGNORECASE)
+# The normalized heading of a column that may hold an alternative address, such as "E-mail 2".
 _SECOND_ADDRESS: Final = re.compile(r"(?:secondary|sekundare|other)?e?mail[23]?(?:add?resse?|value)?[23]?")
 _TRAILING_REMARK: Final = re.compile(r" \([^()@]*\)$")
 _CELL_END: Final = re.compile(r"[\t;]|,(?! )")

@@ -27,6 +27,7 @@ from veltrix.records.invitations import Block, Invitation, InvitationStore
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
+# The statuses of the registrations from which an invitation's answer is derived.
 _ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED}
 
 
@@ -206,6 +207,7 @@ class InvitationAnswers:
         envelope = submitter.envelope(
             identity, cached_event, Cancel(registration.id, declines=True), key.encode()
         )
+        # Have the command refused if the registration was transferred or changed since it was read.
         envelope.holder, envelope.version = registration.holder, registration.version
         await submitter.mail_limit.check_change(envelope, cached_event.event, registration)
         gateway = submitter.gateway

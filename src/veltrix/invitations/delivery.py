@@ -18,6 +18,7 @@ async def deliveries_of(
     An invitation counts as sent if the mail server accepted the first mail or any reminder, because they all
     contain the same link.
     """
+    # `Invitation.mails` holds the sequence numbers of the first mail and of later mails.
     ids = {mail: direct_mail_id(mail, EMAIL) for invitation in invitations for mail in invitation.mails}
     deliveries = await store.search(NoticeFilter(ids=tuple(ids.values())), None, len(ids)) if ids else []
     statuses = {delivery.notice.seq: delivery.shown_status for delivery in deliveries}

@@ -13,15 +13,19 @@ from veltrix.domain import limits
 from veltrix.formatting.name_matching import fold_name, fold_with_umlauts
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line
 
+# Text that is not part of a name: brackets, a quoted nickname, or a suffix such as " - Sales".
 _REMARK: Final = re.compile(r"\([^()]*\)|\[[^\[\]]*\]|(?<= )\"[^\"]*\"(?= )| (?:[|/–—-]|via) .*")
+# The punctuation to strip from both ends of a name.
 _AROUND: Final = " \"'<>:,;-–—“”„«»"
 _TITLE: Final = re.compile(r"(?:(?:dr|prof|dipl|ing|med|mag|mrs?|ms|mme|herr|frau)\b[. -]*)+", re.IGNORECASE)
 _SUFFIX: Final = re.compile(
     r"(?:Jr|Sr|Ph\.?D|M\.?D|Esq|II|III|IV|MBA|Inc|Ltd|LLC|GmbH|AG|[MB]\.?(?:A|Sc))\.?"
 )
+# A single word with optional particles, such as "van der Berg".
 _FAMILY_NAME: Final = re.compile(
     r"(?:(?:v[ao]n|de[lnrs]?|d[aiu]|dos|l[ae]|te[nr]?|zu[mr]?|[ae]l|st\.|dr\.|prof\.) )*\S+", re.IGNORECASE
 )
+# Characters and domain endings that do not occur in a name.
 _NO_NAME: Final = re.compile(r"[@()\[\]<>\"=:;|/?!]|\w\.[a-z]{2}")
 
 
@@ -43,6 +47,7 @@ def display_name(text: str, address: str, *, is_last_first: bool = False) -> str
         case _:
             return ""
     words = " ".join([*titles, *names]).split()
+    # Move abbreviated titles to the front. The stable sort keeps the other words in order.
     name = " ".join(sorted(words, key=lambda word: not (word.endswith(".") and _TITLE.fullmatch(word))))
     return name if is_name(name) and not has_encoding_error(name) else ""
 
@@ -62,6 +67,7 @@ def name_among(cells: Sequence[str], address: str, leading: int) -> str:
         return (matching or names)[0]
     if names and not matching and [name for name in names if " " in name] == names[:1]:
         return names[0]
+    # Otherwise, look for a given name and a family name in two separate cells.
     pair = matching if len(matching) == 2 else names[:2] if matching == names[:1] else names
     if len(pair) != 2 or not _FAMILY_NAME.fullmatch(pair[1]) or (" " in pair[0] and not matching):
         return ""

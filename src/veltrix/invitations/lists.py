@@ -116,6 +116,7 @@ class InvitationListOperations:
         guests, deliveries = await self._guest_list(event), dict.fromkeys(_DELIVERIES, 0)
         before, page = parse_cursor(query, "invitations", event.id, int), list[InvitationOut]()
 
+        # Collects one item beyond the limit, to detect whether another page follows.
         def collect(invitation: Invitation, answer: InvitationAnswer, delivery: InvitationDelivery) -> None:
             deliveries[delivery] += 1
             if (

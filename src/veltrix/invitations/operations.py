@@ -125,6 +125,7 @@ class InvitationOperations:
             params = SendingParams(first_number, first_number + len(invitations) - 1)
             if params.last > limits.INVITATIONS_PER_EVENT_MAX:
                 raise Problem("too_many_invitations", params={"most": limits.INVITATIONS_PER_EVENT_MAX})
+            # If the lock has expired, another request may be using the same invitation numbers.
             if lock.lost:
                 raise Problem("unavailable").retry_after(1)
             job = await self._earlier_job(request, event.id)
@@ -142,8 +143,10 @@ class InvitationOperations:
                 invitation.invited_ms, invitation.companions = now_ms, selection.companions
                 invitation.host, invitation.answer_by = selection.host, selection.answer_by
             if invitations:
+                # Start the background check that sends webhooks for answers and mails about event changes.
                 await self._reviews.follow(event)
                 await self._store.add(event, first_number, invitations, selection.message)
+        # The invitations are stored, so start the delayed job now, without waiting for it to finish.
         return job_created(await self._jobs.run_now(job, 0), request.language)
 
     @Operation(

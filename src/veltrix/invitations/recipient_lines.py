@@ -14,17 +14,24 @@ from typing import Final, NamedTuple
 from veltrix.invitations.display_names import display_name, is_name, name_among, occurs_in
 from veltrix.invitations.schemas import LeftOutReason
 
+# Bounds the number of words after an address that are read as its name.
 _NAME_WORDS: Final = 10
+# Quote markers, and a header label such as "To:" or a list bullet, at the start of a line.
 _PREFIX: Final = re.compile(
     r"[> ]*(?:(?:to|cc|bcc|from|an|von|kopie|à|de|cci|e?-?mail|courriel)\s?:|(?:[-*•]|\d{1,5}[.)]) )?",
     re.IGNORECASE,
 )
+# Quoted or bracketed text, within which separators do not split.
 _ENCLOSED: Final = r'"(?:[^"\\\t]|\\.){0,400}"|<[^<>\t]{0,400}>|\([^()@\t]{0,400}\)'
 _WORD: Final = re.compile(r"<[^<>@]{0,400}@[^<>@]{0,400}>|[^\s<>]+")
+# A colon directly before an address, as in `Ada:ada@example.org`.
 _LABEL_END: Final = re.compile(r"(?<!mailto):(?=[\w.+-]{1,64}@)", re.IGNORECASE)
 _CONNECTIVE: Final = re.compile(r"and|or|und|oder|et|ou|[&/+]|:::|e?-?mail:", re.IGNORECASE)
+# The start of an address before a stray space, such as `ada.` in `ada. king@example.org`.
 _CUT_OFF: Final = re.compile(r"(?!(?:Jr|Sr|Dr|[A-Z])\.$).*\w[._+-]")
+# The end of a domain after a stray space, such as `.org` in `ada@example .org`.
 _DOMAIN_END: Final = re.compile(r"\.[a-z.]+|[b-z]|com?|org|net|uk")
+# Text that ends like a domain, and so may be an address that lacks its @.
 _BROKEN_ADDRESS: Final = re.compile(r"\w\.[a-z]{2,}>?$")
 
 
@@ -65,6 +72,7 @@ def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
         return
     separator, remaining_separators = separators[0], separators[1:]
     cells, before = _split(text, separator), list[str]()
+    # A line with one address is a table row about one person. Otherwise names and addresses may alternate.
     is_row = sum("@" in cell for cell in cells) == 1
     is_alternating = "@" not in cells[0] and is_name(cells[0].strip('" '))
     for index, cell in enumerate(cells):

@@ -109,6 +109,7 @@ class RecipientSelector:
                 for candidate in candidates
                 if (email := self._email(candidate, recipients))
             ]
+            # Unsubscribed and blocked addresses are stored as hashes.
             hashes = [self._hashes.of(event.organizer, email) for _, email in valid]
             suppressed = await suppressed_categories(self._notification, event.organizer, hashes)
             for (candidate, email), categories in zip(valid, suppressed, strict=True):

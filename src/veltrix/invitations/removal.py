@@ -67,6 +67,7 @@ class InvitationRemoval:
         job = await self._jobs.start(key, self.job_kind, DeletionParams(), event=event.id, due_ms=due_ms)
         yield
         if await self._queries.event(event.id) is None:
+            # The event is deleted, so start the delayed job now, without waiting for it to finish.
             await self._jobs.run_now(job, 0)
 
     async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
@@ -90,6 +91,7 @@ class InvitationRemoval:
         if block is None:
             return None
         for invitation in block.invitations:
+            # Throttle the job, so that it does not delay requests.
             await context.give_way()
             await self._forget_mails(invitation.mails)
         await self._store.remove_block_of(organizer, event, last)

@@ -96,6 +96,7 @@ class InvitationReviews:
         for event in list(changed):
             organizer = changed.pop(event)
             try:
+                # Retry if another process changes the record concurrently.
                 while record := await self._records.get(organizer, event):
                     if await self._records.change(record, record.value, due_ms=self._ports.clock.now_ms()):
                         break
@@ -112,6 +113,7 @@ class InvitationReviews:
         changed_version = event.changes[-1].version if event and event.changes else 0
         is_change = not is_cancelled and changed_version > record.value.changed_version
         if is_change or (is_cancelled and not record.value.has_sent_cancellation):
+            # Starting a job requires a caller, so build an internal key for the organizer.
             key = ApiKey(_KIND, organizer, frozenset({Scope.WRITE}), "", now_ms)
             params = SendingParams(
                 1,
@@ -139,6 +141,7 @@ class InvitationReviews:
         batches = defaultdict[tuple[ChangeKind, int], dict[str, ChangeData]](dict)
         for invitation in block.invitations:
             answer, number = answer_of(invitation, guests), invitation.number
+            # `announced` is the last answer sent by webhook, and `announcements` counts those webhooks.
             if answer == invitation.announced:
                 continue
             data, registration_id = ChangeData(event.organizer, event.id), registration_of(invitation, guests)

@@ -246,6 +246,7 @@ class InvitationSender:
         now_ms, removed = self._clock.now_ms(), set(mails)
 
         def mark(block: Block) -> None:
+            # Start afresh, because a conflicting update calls this function again.
             removed.update(mails)
             for invitation in block.invitations:
                 removed.discard(invitation.number)

@@ -99,6 +99,7 @@ class AccountingExport:
         Return None when finished, or 0 to retry immediately because another month was closed meanwhile.
         """
         params, progress, language = context.params, context.progress, language_of(context.job.language)
+        # `give_way` throttles the job, so that it does not delay requests.
         books = await self._reader.read(context.organizer, params.month, context.give_way)
         if books is None:
             return 0

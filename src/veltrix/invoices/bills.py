@@ -73,6 +73,7 @@ class Bill:
         self.invoice = open_invoice(self.registration, order)
         self.is_wished = order_awaiting_invoice(self.registration) == order
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
+        # The language affects only the lines' titles, so any language serves for comparing amounts.
         own, self._others = self._charged(LANGUAGES[0], by_old_rules=not has_journal)
         self.lines = (*own.lines, *self._others.lines)
         self.paid_minor = own.paid_minor + self._others.paid_minor

@@ -86,6 +86,7 @@ def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part,
     for part, _ in _receivers(parts):
         received, *issued = part.registration.invoices or ()
         if box_of(part.registration, received).key_id in keys:
+            # Holder version 0 marks a document that is addressed to the original buyer.
             yield from ((part, invoice) for invoice in issued if invoice.holder == 0)
 
 

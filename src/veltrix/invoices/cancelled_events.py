@@ -30,6 +30,7 @@ from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 _POLL_S: Final = 10.0
+# The due time of a settlement that is finished.
 _NEVER: Final = 0
 
 

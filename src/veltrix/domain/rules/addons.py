@@ -49,6 +49,7 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
+    # `envelope.seat` is set if the request came through a single ticket's link.
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     ticket = active_ticket(registration, body.seat)
@@ -111,6 +112,7 @@ def ordered_addons(context: Context, registration: Registration, body: Register)
     if registration.status in SEATED:
         free = event.free_seats()
         take_seats(free, event.need_of(ticket_kinds(body)))
+    # `next_seat` is the next unused ticket number. `chosen.seat` is an index into the order's tickets.
     for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
         ticket_type = event.event.spec.ticket_type(chosen.category)
         assert ticket_type is not None, "an unknown ticket type is refused"
@@ -163,6 +165,7 @@ def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> 
 
 def combination_refusal(context: Context, body: Register) -> Decided | None:
     """Return a refusal if the tickets and add-ons of a new registration cannot be combined."""
+    # Fast path for an order of plain tickets.
     if body.addons is UNSET and context.event_state.always_offers(body.categories):
         return None
     for key in body.categories:

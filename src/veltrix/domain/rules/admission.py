@@ -81,6 +81,7 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> Decided | Non
     locked = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
     if body.access_code is None and not locked:
         return None
+    # Each element is the set of ticket type keys of one ticket and its add-ons.
     tickets = list(code_uses(event.event.spec, choices_of(body)).values())
     locked_tickets = tickets if "" in locked else [keys & locked for keys in tickets if keys & locked]
     if body.access_code is None:
@@ -131,6 +132,7 @@ def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | No
     event, waitlist = context.event_state, context.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
         return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
+    # Waiting add-ons have separate limits, so they are not counted here.
     if event.waiting.parties - event.waiting.addons >= waitlist.size:
         return refused(Refusal.WAITLIST_FULL, f"{waitlist.size} registrations wait already")
     return None
@@ -272,6 +274,7 @@ def _may_transfer_late(context: Context, body: Register) -> bool:
     """
     spec = context.event.spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
+    # `body.order` is set if an existing order is rebooked from another date.
     is_purchase = context.enforces(Policy.TRANSFER_CALENDAR) and body.order is UNSET
     return not is_purchase and transfer is not None and transfer.offered(context.now_ms, spec.starts_ms())
 

@@ -35,6 +35,7 @@ def approve(context: Context, body: Approve) -> Decided:
     after = next_version(context, application, approved=True, status=RegistrationStatus.APPLIED)
     was_declined = application.status is RegistrationStatus.DECLINED
     duplicate = second_application_refusal(context, after.person) if was_declined else None
+    # Availability and limits may have changed since the person applied, so check them again.
     if refusal := readmit(context, after, SalesChannel.RESERVATION, duplicate):
         return refusal
     method = applicants_method(context)
@@ -48,6 +49,7 @@ def decline(context: Context, body: Decline) -> Decided:
     if isinstance(application, Decided):
         return application
     after = next_version(context, application, status=RegistrationStatus.DECLINED)
+    # The command may carry a replacement for the encrypted personal data.
     after.box = body.box or after.box
     return accepted(context.fact(FactKind.REGISTRATION_DECLINED, after))
 

@@ -62,6 +62,7 @@ def charged_to(
     account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
     account = account if as_sample else account.booked()
     charges = [charge for charge in account.charges if charge.order == order]
+    # Free tickets have no stored charge. Add a charge of zero at a VAT rate of zero for each.
     if order == account.order and not is_cancelled:
         charges += [
             TicketCharge(ticket.number, order, Pot.PRICE, 0, ticket.category, ((0, 1),))
@@ -77,6 +78,7 @@ def charged_to(
         if ticket.downgrade_fee_minor and is_charged(registration, ticket)
     }
     numbers_by_line: dict[InvoiceLine, list[int]] = {}
+    # An add-on that was swapped for an equivalent keeps the ticket type under which it was invoiced.
     swapped = {ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as}
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event.spec, charge, language):

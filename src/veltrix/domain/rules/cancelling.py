@@ -55,6 +55,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
         return accepted()
     if registration.status not in ACTIVE:
         return not_active(registration)
+    # Instead of cancelling now, give the contact a deadline to confirm the order by mail.
     if body.unless_confirmed:
         return ask_to_confirm(context, registration)
     tickets = _requested_tickets(context, registration, body.seat)
@@ -81,6 +82,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     )
     if body.fee_minor is not UNSET and after.status is RegistrationStatus.CANCELLED:
         _apply_course_fee(context, registration, after, body.fee_minor)
+    # Reallocate the payments: money freed by the cancellation may pay for held add-ons.
     settle(context.event, after)
     grant_paid_addons(context, after)
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None

@@ -83,6 +83,7 @@ def move(context: Context, body: Move) -> Decided:
         share_quantity_discount(context.event, after)
     record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     settle(context.event, after)
+    # `origin` identifies the mailbox and network whose limits on unpaid tickets apply to the order.
     if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
@@ -123,6 +124,7 @@ def _move_ticket(
         return item
     if conflict := move_conflict(context, registration, ticket, item, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+    # Buyers face extra checks. In `locked`, "" means that the whole event needs an access code.
     is_buyer_type_change = context.by_registrant and not changes_only_slot
     if (
         is_buyer_type_change
@@ -222,6 +224,7 @@ def _apply_move(
     ):
         detail = "only the organizer moves a confirmed ticket that then costs more"
         return refused(Refusal.PAYMENT_REFUSED, detail)
+    # Count one seat in each pool that the new kind uses and the old kind does not.
     taken.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
     if not can_seat(event, tuple(sorted(taken.items()))):
         return refused(Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or key!r}")
@@ -317,6 +320,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
         after = next_version(context, registration, box=body.box)
         return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after))
     ticket = next(ticket for ticket in registration.seats if ticket.number == number)
+    # `box` holds the encrypted names and answers. `holder` exceeds 1 once the ticket's code was replaced.
     changed, reason = replace(ticket, box=body.box), None
     if ticket.box is None:
         changed.person, reason = body.person, TICKET_CLAIMED

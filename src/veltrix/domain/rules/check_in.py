@@ -36,12 +36,14 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     registration, ticket = scanned
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
     kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
+    # The time at which a rescheduling made used tickets valid again.
     revalidated_ms = context.event.moves.revalidated_ms
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
     if 0 <= at_ms < revalidated_ms:  # a late upload of a scan from before the rescheduling
         return _record_scan(context, kind, registration, ticket, body)
     spec = context.event.spec
+    # Extend the event to the end of its last time slot before looking up the current day.
     spec = spanned(context, spec) if spec.days else spec
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
@@ -51,6 +53,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
         check_in_list = spec.check_in_list(key)
         if check_in_list is None:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
+        # The number of check-ins allowed: 0 for unlimited, None if the list does not admit the ticket.
         times = admissions(spec, check_in_list, registration, ticket)
         if times is None:
             return refused(Refusal.NOT_ON_LIST, _why_not_on_list(context, registration, ticket, key))

@@ -33,12 +33,14 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     even if their deadline has passed meanwhile. A checkout that was closed meanwhile is not reopened.
     """
     stored = context.event_state.registrations.get(body.registration)
+    # `longer` asks only to extend a checkout that is still open.
     if body.longer and stored is not None and _find_open_checkout(stored, body.payment) is None:
         return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} cannot be paid any more")
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     terms, payment = context.event.spec.payment, payment_of(registration)
+    # An unfinished booking of several dates must be paid as a whole.
     if is_incomplete(registration) and body.booking != registration.booking:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")
     if terms is None or terms.online is None:
@@ -57,6 +59,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
+    # The checkout does not pay for tickets that were already transferred to others.
     checkout = OpenedPayment(
         body.payment, due_minor, not_for=tuple(transferred_ticket_numbers(registration)) or UNSET
     )

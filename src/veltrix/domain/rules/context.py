@@ -46,6 +46,7 @@ class Context:
     def channel(self) -> SalesChannel:
         """The way in which this command asks for new seats."""
         body = self.envelope.body
+        # `visit` is set when a pass is used, `order` when rebooking, and `device` for a sale at the door.
         if isinstance(body, Register) and (body.visit or body.order) and self.has(Fix.ANY_PRICE_STEP):
             if body.visit and self.by_registrant:
                 return SalesChannel.PASS

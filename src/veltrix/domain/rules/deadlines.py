@@ -67,6 +67,7 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
     being decided.
     """
     before = event.registrations.get(after.id)
+    # `hold_number` increases whenever a hold gets a new deadline.
     is_new = before is None or before.hold_number != after.hold_number
     if is_new and after.status is RegistrationStatus.HELD:
         until_ms = _usable_until_ms(event, after, after.tickets())
@@ -100,6 +101,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
         due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
         held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
         until_ms = min(until_ms, _usable_until_ms(context.event_state, after, held))
+    # Older rules give no grace period to an unfinished booking of several dates.
     is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
     if until_ms <= context.now_ms or is_provisional(after) or is_excluded:
         return False
@@ -147,6 +149,7 @@ def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
 
 def _nearly_paid_addons(registration: Registration) -> set[int]:
     """The numbers of the held add-ons that are nearly paid."""
+    # The money left for held add-ons after everything else is paid.
     spare_minor = registration.spendable_minor() - firm_total_minor(registration)
     numbers: set[int] = set()
     for ticket in registration.seats:

@@ -60,6 +60,7 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
     if isinstance(registration, Decided):
         return registration
     after, number = next_version(context, registration), None if body.seat is UNSET else body.seat
+    # `body.order` selects a former holder, and `body.seat` a ticket. Otherwise the contact is meant.
     if body.order is not UNSET:
         former_holders = registration.former_holders or ()
         after.former_holders = (

@@ -111,6 +111,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
             return accepted()
         if body.rescheduling:
             after = _rescheduled(after, body.rescheduling, context.now_ms)
+        # The fact's reason also lists the rows of time slots that have moved.
         changed += "".join(f",{MOVED_ROW}{key}" for key in moved_rows(event.spec, spec))
         if changed and body.silent:
             changed += f",{SILENT_CHANGE}"
@@ -128,6 +129,7 @@ def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:
 
     Its announcement replaces reminders that would be due at once.
     """
+    # Check-ins before `revalidated_ms` are void. Adding 1 includes those of the current millisecond.
     revalidated_ms = now_ms + 1 if choices.revalidates else event.moves.revalidated_ms
     moves = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
     if event.status is EventStatus.ENDED:

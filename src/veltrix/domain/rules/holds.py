@@ -47,6 +47,7 @@ from veltrix.domain.waitlist_promotion import hold_end_ms, hold_s, new_deadline_
 def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     """Confirm a held registration, or the held add-ons of a confirmed one."""
     stored = context.event_state.registrations.get(body.registration)
+    # A buyer cannot confirm a single date of an unfinished booking of several dates.
     if context.by_registrant and stored is not None and is_incomplete(stored):
         detail = "it is confirmed with the dates that it was booked with"
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail)
@@ -103,6 +104,7 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
     after.origin = Origin(origin.network, mailbox, verified=True)
     if (ttl_s := hold_s(context.event_state, after)) is None:
         after.status = RegistrationStatus.CONFIRMED
+        # Recompute the deadline, which now depends only on held add-ons.
         after.set_tickets(after.seats)
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after, reason=MAILBOX_VERIFIED))
     until_ms = max(context.now_ms + ttl_s * 1000, registration.hold_deadline_ms or 0)
@@ -189,10 +191,12 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
         kind, after = FactKind.ADDON_EXPIRED, _expire_addons(context, registration)
     payment = payment_of(after)
     if after.status in SEATED and len(after.active_tickets()) == len(registration.active_tickets()):
+        # Nothing expired: an unmatched bank payment may belong to the order, or it is nearly paid.
         reason = PAYMENT_QUESTION if payment.questions else NEARLY_PAID
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
     if grant_grace(context, overdue := next_version(context, registration)):
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, overdue, reason=TRANSFER_OVERDUE))
+    # Keep the seats while the provider closes an online payment in progress (`payment.opened`).
     closing_ms = hold_end_ms(context.event_state, context.now_ms + limits.PAYMENT_CLOSING_S * 1000)
     if payment.opened is not UNSET and closing_ms > context.now_ms:
         last_ms = payment.opened.closing_until_ms

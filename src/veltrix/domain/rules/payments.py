@@ -62,6 +62,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
     after.external_ref = body.reference or after.external_ref
     after.payment = _without_question(payment_of(after), body.question or "")
+    # For an online payment, `question` names the checkout (`opened`) that it completes.
     if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
         after.payment = replace(after.payment, opened=UNSET)
     own_share = replace_fields(payment, arrived_minor=body.amount_minor - forwarded_minor)
@@ -122,6 +123,7 @@ def _credit(
     books = bookkeeper_of(after)
     if share.arrived_minor:
         books.receive(share)
+    # The payment was made with a provider's test key, which is distinct from test mode.
     if body.test:
         books.test_payments += (share.id,)
     after.account = books.account()

@@ -37,15 +37,18 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     after = fact.registration
     if after is None:
         return
+    # A hold must not outlast the days or time slots of its tickets.
     if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.ONE_ADMISSION.since:
         limit_holds(event, after, now_ms)
     spec, before = event.event.spec, event.registrations.get(after.id)
+    # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
         if fact.reason != SPOTS_CHANGED:
             assign_seats(event, before, after)
     elif before is not None and before.status is RegistrationStatus.EXPIRED:
         assign_seats(event, before, after)  # it may name seats of a plan that was removed
     if before is not None:
+        # A registration stored by older rules has no account yet.
         open_account(spec, before, after)
     settle(event.event, after)
     if after.account is not UNSET:

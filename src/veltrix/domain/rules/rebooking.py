@@ -103,6 +103,7 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers
         charged_minor = sum(books.charges[claim] for claim in _prices(books, ticket))
         books.raise_price(ticket.number, ticket.price_minor - charged_minor)
         for claim in _prices(books, ticket):
+            # Also use money that is owed back but belongs to no ticket (number 0).
             late_payments = [
                 (position, amount_minor)
                 for position, amount_minor in books.funds.items()
@@ -196,6 +197,7 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
 
 
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
+    """Return whether the handover matches this registration. Its `seat` fields are positions, from 1."""
     handover, count = body.handover, len(body.seats)
     payments = {payment.id for payment in handover.payments}
     return (

@@ -107,6 +107,7 @@ def register(context: Context, body: Register) -> Decided:
 
 def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> Decided:
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
+    # A pass visit or a rebooked order (`body.order`) may use any price step that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
         steps = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
         body = body if steps == body.categories else replace(body, categories=steps, prices=UNSET)
@@ -216,6 +217,7 @@ def _enter_draw(context: Context, body: Register) -> Decided:
     if refusal is not None:
         return _record_refusal(context, body, refusal)
     registration.status = RegistrationStatus.ENTERED if is_late else RegistrationStatus.UNVERIFIED
+    # The entry's mailbox stays empty until its address is verified.
     registration.entry = Entry("", context.arrival)
     kind = FactKind.REGISTRATION_ENTERED if is_late else FactKind.REGISTRATION_UNVERIFIED
     return accepted(context.fact(kind, registration))
@@ -388,9 +390,11 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
         if chosen_minor is not None and states_prices(context, body):
             price_minor = chosen_minor
         tickets.append(Ticket(number, key, price_minor, ticket_type.currency))
+        # `admits` is the number of people per ticket: 0 for a donation, and more than 1 for a group.
         if not ticket_type.admits:
             tickets[-1].donation = True
         has_group = has_group or ticket_type.admits > 1
+    # A group's first ticket carries the whole price; the others refer to it in `part_of`.
     for index, first in enumerate(first_seats(context.event.spec, body.categories) if has_group else ()):
         if first != index:
             tickets[index].part_of, tickets[index].price_minor = tickets[first].number, 0

@@ -107,6 +107,7 @@ def waive_shortfall(after: Registration) -> None:
 
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
     """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
+    # `readmit` checks and reprices the tickets in place, so it is given a copy.
     event, trial = context.event, registration.following(context.now_ms)
     trial.status = RegistrationStatus.CONFIRMED
     priced = trial if context.has(Fix.ONE_ADMISSION) else registration
@@ -125,6 +126,8 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
 def _reinstate(context: Context, after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
     if after.account is not UNSET:
+        # Make other payers' money, whose refund is still undecided, available again. Number 0 means no
+        # ticket.
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
         for part in after.account.undecided_of_others({ticket.number for ticket in after.active_tickets()}):
             position, ticket_number = position_of(part), part.seat if part.seat in tickets else 0

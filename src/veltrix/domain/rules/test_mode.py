@@ -50,6 +50,7 @@ def payment_mode_refusal(registration: Registration, *, practice: bool) -> Decid
 def drop_test_mode_money(context: Context, after: Registration) -> None:
     """Make a test-mode registration a real, unpaid one, because real money arrives for it."""
     after.payment = replace(payment_of(after), practice=UNSET)
+    # Clear the cancellation and downgrade fees, then rebuild the account without the test payments.
     after.seats = tuple(
         replace(ticket, kept_minor=ticket.kept_minor and 0, downgrade_fee_minor=UNSET)
         for ticket in after.seats

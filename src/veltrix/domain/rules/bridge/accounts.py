@@ -102,6 +102,7 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
 
 
 def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
+    """Derive the account in the general case, with fees, refunds and any number of payments."""
     books, order = Bookkeeper(Account(order_of(registration))), charged_order(registration)
     for ticket in registration.seats:
         books.rates[ticket.number] = ticket.category, rates(ticket)
@@ -208,6 +209,7 @@ def _by_payment(registration: Registration, parts: Iterable[Money], total_minor:
     for part in parts:
         amounts[_payment_id(registration, part)] += part.amount_minor
     amounts[_payment_id(registration, _WITHOUT_SOURCE)] += max(0, total_minor - amounts.total())
+    # Unary plus drops the amounts that are not positive.
     return +amounts
 
 
@@ -262,6 +264,7 @@ def _refundable(registration: Registration, held: Counter[str]) -> tuple[Counter
     """
     excess_minor = max(0, held.total() - methods.total_minor(registration))
     excess = _by_payment(registration, payers.going_back(registration), excess_minor) & held
+    # Take any remaining excess from the other held money, starting with the last payment.
     excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((held - excess).items()))))
     automatic = Counter[str]()
     if registration.status is not RegistrationStatus.EXPIRED:
@@ -324,6 +327,7 @@ def _add_refundable(
         for ticket in reversed(registration.seats)
         if was_sold and (ticket.kept_minor is not UNSET or is_undecided(registration, ticket))
     ]
+    # `room` is the amount that can still be assigned to each ticket. Number 0 (no ticket) takes the rest.
     room = Counter({ticket.number: ticket.price_minor - ticket.fee_minor for ticket in cancelled})
     retainable = Counter({ticket.number: retainable_minor(registration, ticket) for ticket in cancelled})
 

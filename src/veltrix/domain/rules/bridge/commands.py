@@ -30,7 +30,9 @@ from veltrix.domain.commands import (
     Transfer,
 )
 
+# The command types that the old rules do not know.
 _TRANSLATED: Final = (BeginRefund, EndRefund, RecordRefund, ReversePayment, SettleAccount)
+# The fields that the old rules do not know, by command type.
 _ADDED_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     Register: ("order",),
     RecordPayment: ("payment", "payer"),
@@ -60,6 +62,7 @@ def for_old_rules(command: Command) -> Command:
         return replace(command, spec=command.spec.without_code_texts())
     if not isinstance(command, _TRANSLATED):
         return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))  # type: ignore[arg-type] # the table names its fields
+    # Resolving an unmatched payment with an empty id changes nothing.
     no_op = QuestionPayment(command.registration, "", answered=True)
     if isinstance(command, SettleAccount):
         return no_op
@@ -70,6 +73,7 @@ def for_old_rules(command: Command) -> Command:
         debit = replace(debit, accept_less=command.accept_less or UNSET)
         return replace(debit, moved=True) if command.announced else replace(debit, mistaken=True)
     is_repeated = isinstance(command, RecordRefund | EndRefund) and command.after_restore is True
+    # `told` is the old form of `announced`: the buyer needs no further notice.
     debit = replace(debit, told=command.announced or is_repeated or UNSET)
     if isinstance(command, RecordRefund):
         return replace(debit, accept_less=command.accept_less or UNSET, day=command.day or UNSET)

@@ -13,5 +13,6 @@ def lines_by_old_rules(event: Event, registration: Registration, language: str) 
 
     A cancelled ticket is included only if it is on the registration's open invoice.
     """
+    # `Since.JOURNAL - 1` is version 10, the last without a bookkeeping journal.
     lines = invoicing.invoice_lines(event, registration, language, Since.JOURNAL - 1)
     return invoicing.without_seats(lines, invoicing.passed_seats(registration))

@@ -78,6 +78,7 @@ def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
 
 def fix_round(context: Context, body: FixRound) -> Decided:
     draw = context.event.draw
+    # The round is chosen once a relay (a server of the beacon) has reported its latest round.
     if draw is None or not draw.awaits_relay:
         return accepted()
     round_number = protocol.deciding_round(context.now_ms, body.latest_round)
@@ -166,9 +167,11 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
     before = event.registrations[turn.registration]
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
     after, entry = next_version(context, before), before.entry
+    # Decide at the entry's drawn position in the queue, and not as a registrant's request.
     entry_context = Context(context.state, event, context.envelope, turn.arrival, context.now_ms, False)
     need = event.need_of(tuple(ticket.category for ticket in after.tickets()))
     outcome = entry.outcome
+    # A verifiable draw uses the capacities frozen at closing, so that anybody can recompute the winners.
     if draw.pools and entry.listed:
         wins = event.entries.fits(need, draw.pools)
         outcome = EntryOutcome.WON if wins else EntryOutcome.WAITLISTED

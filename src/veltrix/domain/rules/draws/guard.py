@@ -52,9 +52,11 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
         elif reason := _why_locked(context, fact, before, after):
             return refused(Refusal.ENTRY_LOCKED, reason)
         elif fact.reason == ADDRESS_CORRECTED:
+            # The entry leaves the list until its new address is confirmed.
             after.status = RegistrationStatus.UNVERIFIED
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
+            # The tickets may have changed, so recompute the seats needed from each pool.
             after.entry = replace(after.entry, need=context.event_state.need_of(_ticket_types(after)))
         if publishes_removals and not is_list_frozen and (removal := _removal(context, before, after)):
             after.entry = replace(after.entry, removal=removal)

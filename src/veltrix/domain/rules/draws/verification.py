@@ -93,8 +93,10 @@ def _verification_refusal(
     duplicate = None
     if after.is_listed() and _has_other_entry(context, body.mailbox, before):
         duplicate = refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
+    # Check the tickets, access codes, invitation and per-person limits again.
     if refusal := readmit(context, after, SalesChannel.WAITLIST, duplicate):
         return refusal
+    # Only an order with an `origin` (mailbox and network) counts towards the limit on unpaid tickets.
     priced = 0 if after.origin is UNSET else priced_tickets(after)
     return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced)
 

@@ -23,6 +23,7 @@ def change_seats(context: Context, body: ChangeSeats) -> Decided:
     if isinstance(registration, Decided):
         return registration
     event, occupancy = context.event, context.event_state.occupancy
+    # `envelope.seat` is set for a single ticket's link, which may not change seats.
     may_choose = (
         event.spec.choose_spots and context.envelope.seat is None and not has_passed(event, context.now_ms)
     )
