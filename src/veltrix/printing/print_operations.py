@@ -96,7 +96,7 @@ class PrintOperations:
     )
     async def badges(self, request: HttpRequest, query: Query) -> Sendable:
         skip = query.get("skip", "0")
-        # The range check reads at most nine digits.
+        skip = skip[:-1].lstrip("0") + skip[-1:]  # leading zeros would hide digits from the range check
         if not (skip.isascii() and skip.isdigit() and int(skip[:9]) <= limits.LABELS_SKIPPED_MAX):
             raise invalid_query("skip", "wrong_value", expected=f"0 … {limits.LABELS_SKIPPED_MAX}")
         cached_event = await load_own_event(self._event_cache, request)

@@ -53,6 +53,7 @@ async def test_attendance_list_is_sorted_filtered_and_validates_parameters():
             "attendance-list?paper=a9",
             "badges?labels=900x900",
             "badges?skip=-1",
+            "badges?skip=0000000009999",
             "badges?codes=1",
         ):
             refused = await platform.organizer.get(f"/v1/events/{event}/{invalid_path}")
