@@ -44,7 +44,12 @@ EXPECTED_UPDATE_CHANGES = [
         "the seat has its own line, without a separator", r".*/tickets\.pdf", before="·", today=None
     ),
 ]
+SALES_PAUSED = "a restore pauses online sales if the payment provider does not respond"
+EVENTS = r"/v1/events(/\w+|\?.*)"
 EXPECTED_RESTORE_CHANGES = [
+    ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.)?status", before="open", today="closed"),
+    ExpectedChange(SALES_PAUSED, EVENTS, r"(items\[\]\.)?(version|changed_at)"),
+    ExpectedChange(SALES_PAUSED, r".*/other-dates\?.*", r"items\[\]", today=None),
     ExpectedChange("organizers check what a restore may have lost", r".*/restore-tasks"),
     ExpectedChange(
         "open refunds may have been sent", field=r"items\[\]\.unconfirmed", before=False, today=True
@@ -120,3 +125,5 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
         for change in differences(before, back)
         if not any(entry.explains(change) for entry in EXPECTED_RESTORE_CHANGES)
     ] == []
+    changed_events = {change.path for change in differences(before, back) if change.field == "version"}
+    assert all(event["payment"]["online"] for key, event in before.items() if key.path in changed_events)
