@@ -45,8 +45,10 @@ from veltrix.web.requests import Created, HttpRequest, json_response
 DOOR_LINK_PREFIX: Final = "dlk_"
 DOOR_DEVICE_PREFIX: Final = "dev_"
 _SECRET_BYTES: Final = 24
+# How long a link stays valid after its event ends, by default.
 _AFTER_EVENT_MS: Final = 6 * 3_600_000
 _RETENTION_MS: Final = 30 * limits.DAY_MS
+# The minimum interval between updates of a device's last-seen time.
 _SEEN_EVERY_MS: Final = 60_000
 
 
@@ -291,6 +293,7 @@ class DoorAccess:
         existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
         )
+        # The secret is derived from the request, so that a retry creates the same link.
         secret = base64.urlsafe_b64encode(request.derive("door link", _SECRET_BYTES)).decode()
         request.result = link_id = _hashed_id(DOOR_LINK_PREFIX, secret)
         if sum(other.id != link_id for other in existing) >= limits.DOOR_LINKS_MAX:

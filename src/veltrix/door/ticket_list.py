@@ -41,6 +41,7 @@ from veltrix.web.signatures import Query
 
 _SYNCED_STATUSES: Final = frozenset(RegistrationStatus) - {RegistrationStatus.REFUSED}
 """Includes deleted registrations, because a device may still have their tickets."""
+# An event's cache is dropped after this time without a poll.
 _IDLE_S: Final = 600.0
 _HASH_CHARS: Final = 24
 
@@ -193,6 +194,7 @@ class DoorListOperations:
         await cache.initialize()
         arrival, seq = _parse_cursor(parse_cursor(query, "door", event, str), cache.last)
         door_list = DoorList(event, door_key(self._signer, event).hex(), False, None, [])
+        # After an erasure, a response without a cursor makes the device discard its tickets and start again.
         if seq < cache.last_erasure_seq:
             return door_list
         if arrival is not None:
@@ -332,6 +334,7 @@ def _registration_tickets(
         statement = statement_of(event, registration)
         due_minor, cash_minor = statement.due_minor, statement.reversible_cash_minor
     for index, ticket in enumerate(registration.seats):
+        # Add-ons and donations are not scanned.
         if not ticket.admits:
             continue
         status = _ticket_status(registration, ticket)

@@ -189,6 +189,7 @@ def changes_of(numbered: NumberedFact) -> list[FactChange]:
         return [FactChange(ChangeKind.OCCURRENCE_CHANGED, spec.series.id)]
     changes = [] if registration.account is UNSET else [*_refunds(numbered, registration.account)]
     for invoice in registration.invoices or ():
+        # Only documents issued by this change count, not copies that came with a transferred ticket.
         if invoice.version == registration.version and not invoice.received:
             kind = ChangeKind.CREDIT_NOTE_ISSUED if invoice.cancels else ChangeKind.INVOICE_ISSUED
             changes.append(FactChange(kind, invoice.name, invoice))

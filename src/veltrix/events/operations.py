@@ -219,6 +219,7 @@ class EventOperations:
         earlier_decision = await self._submitter.gateway.first_decision(create_id, fingerprint)
         if earlier_decision is not None:
             return await self._submitter.decided(request, earlier_decision)
+        # Take a fresh key from the pool of prepared keys. It becomes the key for the event's keyed hashes.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         spec, faults = parse_event_spec(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
@@ -410,6 +411,7 @@ class EventOperations:
         command = await self._change_command(request, cached_event, view, build_patch(editable_fields(event)))
         envelope = self._submitter.envelope(identity, cached_event, command, content)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
+        # Notify the series, unless the series itself made this request.
         if event.spec.series is not None and request.series is None:
             await self._occurrences.date_changed(replace(event, spec=command.spec))
         return response
@@ -534,6 +536,7 @@ class EventOperations:
         is_organizer = can_read_as_organizer(request.key, view.event)
         seats = seats_out(view, full=is_organizer)
         if is_organizer:
+            # The number of commands that are still queued in the event's log partition.
             seats.in_line = max(0, self._submitter.gateway.progress[view.partition].undecided)
         return seats
 

@@ -123,6 +123,7 @@ class EventPartOperations:
         if response.status != HTTPStatus.OK:
             return response
         part, _ = _target(request)
+        # The new entry is the last of its list.
         key, entry = part.entries(msgspec.json.decode(response.body)).popitem()
         location = f"{request.scope['path']}/{key}".encode()
         return json_response(entry, 201, [*response.headers, (b"location", location)])
@@ -175,6 +176,7 @@ class EventPartOperations:
             async with self._locks.hold(cached_event.event.organizer, f"edit-{cached_event.event.id}"):
                 return await self._events.submit_patch(request, cached_event, route, [key, body], build_patch)
         except Problem as problem:
+            # Make the errors' JSON pointers relative to the entry instead of the event.
             problem.errors = [
                 fault._replace(field=fault.field.removeprefix(pointer))
                 if f"{fault.field}/".startswith(f"{pointer}/")
@@ -186,6 +188,7 @@ class EventPartOperations:
 
 def _target(request: HttpRequest) -> tuple[_Part, str]:
     """Return the list that the URL addresses, and the entry's key ("" when an entry is being added)."""
+    # The path is /v1/events/{event}/{list}, so segment 4 names the list.
     part = _BY_FIELD[request.scope["path"].split("/")[4].replace("-", "_")]
     return part, request.params.get(part.parameter, "")
 

@@ -314,6 +314,7 @@ class ImportJobs:
             await self._event_cache.latest(context.event),
             f"/v1/events/{context.event}/imports",
         )
+        # The importer expects an HTTP request, so build one. The job's id is the idempotency key.
         call = self._requests.build_request(context, "POST", path, b"", {"accept-language": job.language})
         request = RequestIdentity(IMPORT_ROUTE, job.by, context.id, False, Actor.ORGANIZER)
         options = ImportOptions(

@@ -99,6 +99,7 @@ def problem_report(number: int, problem: Problem, language: str, headings: Mappi
 def _heading_for_pointer(pointer: str, headings: Mapping[str, str]) -> str | None:
     """The column heading for a JSON pointer into a registration request body."""
     first, _, rest = pointer.removeprefix("/").partition("/")
+    # For a column that is not imported, the pointer contains the heading itself.
     if first == "unused":
         return rest
     if first == "seats":

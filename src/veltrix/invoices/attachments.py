@@ -41,6 +41,7 @@ from veltrix.ports.vault import Vault
 from veltrix.texts import texts
 
 _log = get_logger("notification")
+# The estimated time to start the rendering process.
 _STARTUP_S: Final = 1.0
 _PER_MAIL_S: Final = 0.06
 """The initial estimate of the render time per mail.

@@ -25,6 +25,7 @@ from veltrix.domain.accounts.account import (
 )
 from veltrix.domain.accounts.amounts import in_turn
 
+# The pots from which a refund can be taken, in order of preference.
 _REFUNDED_FIRST: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
 
 
@@ -181,6 +182,7 @@ class Bookkeeper:
 
         `prices_minor` holds the tickets' prices by number. Fees and refunds stay in this account.
         """
+        # A handover identifies tickets by position, from 1, because they get new numbers at the target.
         numbers = {ticket_number: number for number, ticket_number in enumerate(prices_minor, 1)}
         self.lapsed = {claim: minor for claim, minor in self.lapsed.items() if claim.seat not in numbers}
         charges = []

@@ -33,6 +33,7 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
             return {}
         price_minor = sum(ticket.price_minor for ticket in priced)
         currency = registration.seats[0].currency
+        # Round the running total instead of each share, so that rounding errors do not add up.
         prices[percent, currency] += price_minor
         share_minor = refund_minor(prices[percent, currency], percent, currency) - refunds[percent, currency]
         refunds[percent, currency] += share_minor
@@ -47,6 +48,7 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
         )
     if not any(shortfall.values()) and rounded_minor == refunds.total():
         return {}
+    # Move fees from occurrences whose payments do not cover them to occurrences with money to spare.
     moved_minor = min(sum(surplus.values()), sum(shortfall.values()))
     for sign, available in ((1, surplus), (-1, shortfall)):
         left_minor = moved_minor

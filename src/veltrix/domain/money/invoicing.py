@@ -140,6 +140,7 @@ def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     usual_minor, prices, sum_minor, before_minor = ticket_type.price_minor, list[int](), 0, 0
     for part in ticket_type.tax_parts:
         sum_minor += part.price_minor
+        # Round the running total (half up), so that rounding errors do not add up.
         upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
         prices.append(upto_minor - before_minor)
         before_minor = upto_minor

@@ -35,6 +35,7 @@ _HOLDERS_PER_TICKET: Final = 64
 _LOOKALIKES: Final = str.maketrans({"B": "8", "G": "6", "V": "U"})
 _SEPARATORS: Final = re.compile(r"[^0-9A-Za-z]+")
 _TEXT_MAX_CHARS: Final = 1_000
+# The limits on the amount and the name in a bank transfer's QR code.
 _CODE_MAX_MINOR: Final = 10**11
 _CODE_NAME_CHARS: Final = 70
 
@@ -181,6 +182,7 @@ def _decode(normalized: str, event: str) -> int | None:
     for char in body[_EVENT_CHARS:]:
         spread = spread * _BASE + _ALPHABET.index(char)
     size = _BASE ** (len(body) - _EVENT_CHARS)
+    # Undo the multiplication by `_SPREAD` with its modular inverse.
     number: int = spread * pow(_SPREAD, -1, size) % size
     if not is_later:
         return number

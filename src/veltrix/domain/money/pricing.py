@@ -163,6 +163,7 @@ def group_prices(
     ranked = sorted(tickets, key=lambda key: -tickets[key][1].full_minor)
     for discount in discounts:
         counted = [key for key in ranked if discount.covers(tickets[key][0])]
+        # The discount applies from the ticket that reaches the minimum, or with `all_tickets` to all of them.
         further = counted[discount.min_tickets - 1 :]
         for key in counted if further and discount.all_tickets else further:
             percents[key] = max(percents[key], discount.percent)
@@ -405,4 +406,5 @@ def _is_step_for(spec: EventSpec, step: TicketType, other: TicketType, code: Acc
     locked = locked_ticket_types(spec)
     if code is None:
         return not other.hidden and other.key not in locked
+    # In `locked`, "" means that the whole event needs an access code.
     return code.unlocks((other.key,)) or not (other.hidden or {other.key, ""} & locked)

@@ -30,6 +30,7 @@ def repriced(
     event: Event, registration: Registration, ticket: Ticket, target: TicketType, code: AccessCode | None
 ) -> Ticket:
     """Return the ticket changed to the `target` type, at that type's price for this order."""
+    # A further member of a group ticket has no price; the group's first ticket carries it.
     if ticket.part_of:
         return replace(ticket, category=target.key, currency=target.currency)
     list_minor = UNSET if ticket.list_minor is UNSET else target.price_minor

@@ -11,6 +11,7 @@ from veltrix.domain.events.event import EventSpec
 
 def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
     transfer = spec.payment.transfer if spec.payment else None
+    # `ends_days` is the organizer's cut-off for transfers, in days before the event.
     if transfer is None or (transfer.ends_days and not transfer.offered(now_ms, spec.starts_ms())):
         return False
     return not spec.transfers_in_time or now_ms + limits.TRANSFER_TAKES_MS <= _must_arrive_ms(spec, now_ms)

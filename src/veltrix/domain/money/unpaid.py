@@ -46,6 +46,7 @@ def is_releasable(registration: Registration) -> bool:
     pending.
     """
     payment = registration.payment
+    # `questions` are unmatched bank payments, and `opened` is an online payment in progress.
     if payment is UNSET or payment.paid_minor or payment.questions or payment.opened is not UNSET:
         return False
     return unpaid_tickets(registration) > 0 and not registration.checked_in()

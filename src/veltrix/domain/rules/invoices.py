@@ -129,6 +129,7 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Deci
     stored, envelope = context.event_state.registrations.get(body.registration), context.envelope
     for former in () if stored is None else stored.former_holders or ():
         if (former.order, former.holder) == (body.order, envelope.holder):
+            # The link matches a former holder, so skip the check against the current holder.
             verified = replace(context, envelope=replace(envelope, holder=None), by_registrant=False)
             return find_any_registration(verified, body.registration)
     registration = find_any_registration(context, body.registration)
@@ -143,6 +144,7 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
     """Add the order id to a command that was created for rules version 10, just before an upgrade."""
     order = order_of(registration)
     if is_correction:
+        # Correct the last invoiced order, or the first buyer's order if there is no invoice.
         *_, order = order_of_holder(registration, 1), *invoiced_orders(registration)
     invoice = open_invoice(registration, order)
     was_split = invoice is not None and invoice.order is UNSET
@@ -165,6 +167,7 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
         if spans_other_registrations(last, after):
             continue
         lines, paid_minor = charged_to(order, event.event, after, last.language)
+        # `cancels` marks a credit note, and `MISTAKEN` the reversal of a wrongly recorded payment.
         is_outdated = amounts_of(() if last.cancels else last.lines) != amounts_of(lines)
         is_reversed = (
             fact.reason == MISTAKEN and not last.cancels and is_wrongly_marked_paid(last, paid_minor)

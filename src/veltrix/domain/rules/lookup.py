@@ -118,5 +118,6 @@ def next_version(context: Context, registration: Registration, **changes: object
     after = registration.following(context.now_ms)
     for name, value in changes.items():
         setattr(after, name, value)
+    # A registration stored by older rules gets its account with its first change.
     open_account(context.event.spec, registration, after)
     return after

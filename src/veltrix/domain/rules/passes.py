@@ -118,6 +118,7 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
 
 def _change_pass(context: Context, registration: Registration, state: Pass, reason: str) -> Decided:
     after = next_version(context, registration, card=state)
+    # The fee (`kept_minor`) of a withdrawn pass is the price of its used visits, so recompute it.
     if after.status is RegistrationStatus.CANCELLED and any(ticket.kept_minor for ticket in after.seats):
         after.seats = with_used_visits_charged(context.event.spec, after)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))

@@ -360,6 +360,7 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, f"this is no chargeback of payment {body.payment}")
     known = books.disputes.get(body.payment, Dispute(body.payment))
     parts = known.parts
+    # The offset has decreased: restore all of the earlier offset, and withdraw the new amount below.
     if body.offset_minor < known.offset_minor:
         charged = {ticket.number for ticket in after.seats if is_charged(after, ticket)}
         for part in parts:

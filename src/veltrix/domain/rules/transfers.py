@@ -302,6 +302,7 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
         if body.mailbox in event.entries.mailboxes:
             return refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
         after.entry = replace(entry, mailbox=body.mailbox)
+    # Record that the new holder version belongs to the same person.
     after.corrected = (*(registration.corrected or ()), after.holder)
     is_obsolete = body.follows and has_passed(context.event, context.now_ms)
     mailed = [] if is_obsolete else registration.mailed_tickets()
