@@ -147,7 +147,9 @@ class Series(msgspec.Struct):
 
 
 _NO_SERIES: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
+"""The cache's sentinel for a series that does not exist, recognizable by its empty `model`."""
 _UNREAD: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
+"""The cache's sentinel for a failed read."""
 
 
 def spec_fingerprint(spec: EventSpec) -> str:

@@ -28,6 +28,7 @@ _KINDS_OF_DAYS: Final[Mapping[tuple[int, ...], str]] = {
     (5, 6): "weekend_day",
     (0, 1, 2, 3, 4, 5, 6): "day",
 }
+"""The text keys of the sets of weekdays (0 is Monday) that have a name of their own."""
 _LEAP_YEAR: Final = 2000
 _LEAP_DAY: Final = (2, 29)
 
@@ -76,6 +77,7 @@ class _Wording:
         return self.text("weekly", days=self._join(self._names(days)))
 
     def monthly(self, pattern: Pattern, interval: int) -> str:
+        # As in an RRULE, day -1 is the last day of the month.
         if interval == 1 and pattern.month_days == {-1} and not pattern.weekdays:
             return self.text("monthly_day", days=self._nth([-1], self.text("day")))
         if interval == 1 and not pattern.month_days:

@@ -63,6 +63,7 @@ class SeriesRevenueOperations:
             async for page in registration_pages(queries, Filter(occurrence.event)):
                 for registration in page:
                     _add_to_totals(sums, BookedOccurrence(registration, view.event))
+                # Let other requests run between pages.
                 await asyncio.sleep(0)
         return SeriesSums([total for total in sums.values() if total != SeriesSum(total.currency)])
 

@@ -20,7 +20,9 @@ from veltrix.web.problems import FieldFault, invalid_body
 
 _SLUG: Final = re.compile(rf"[a-z0-9_-]{{1,{limits.SLUG_MAX_CHARS}}}", re.ASCII)
 _SUFFIX_CHARS: Final = 8
+"""How many characters of the series id are appended if all numbered slugs are taken."""
 _NUMBERED_MAX: Final = 9
+"""The highest number that is appended to make a slug unique, as in `pottery-9`."""
 
 
 class SlugOwner(msgspec.Struct, frozen=True):

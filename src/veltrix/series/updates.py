@@ -234,6 +234,7 @@ async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str
     """Return the source event id of the series' unfinished update, or "" if no update is running."""
     for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
         if record.value.status not in FINAL_JOB_STATUSES:
+            # `Job.order` holds the job's params.
             return msgspec.convert(record.value.order, SeriesUpdateParams).event
     return ""
 
@@ -316,6 +317,7 @@ class SeriesUpdates:
         view = await self._queries.event(event)
         if view is None or series.occurrence_of(event) is None:
             raise invalid_body(FieldFault("/event", "no_date"))
+        # The internal API client needs a job context, so build a temporary one with the caller's rights.
         job = Job(
             self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
         )
@@ -446,8 +448,10 @@ class SeriesUpdates:
         numbers = params.occurrences if progress.occurrences is UNSET else progress.occurrences
         remaining = numbers[job.done :]
         for number in remaining[: limits.SERIES_CHUNK]:
+            # Pause while live requests are waiting.
             await context.give_way()
             occurrence = next((candidate for candidate in series.dates if candidate.number == number), None)
+            # The result "changed" means that the occurrence could no longer be updated.
             context.count(
                 "done"
                 if occurrence is not None and await self._update_occurrence(context, series, occurrence)
@@ -568,6 +572,7 @@ class SeriesUpdates:
         async for page in registration_pages(self._queries, Filter(event, ACTIVE)):
             await context.give_way()
             for registration in page:
+                # `told` marks the recipient as already informed.
                 await self._submitter.announcer.announce(
                     context.organizer, registration, ReturnMoney(registration.id), told=True
                 )
@@ -656,6 +661,7 @@ class SeriesUpdates:
         people = []
         for buyer in paying_previous_holders(booked.registration):
             if contact := await find_buyer(self._queries, booked.registration, buyer.order):
+                # `box` holds the previous holder's encrypted contact details.
                 (person,) = await decrypt_payloads(self._vault, contact.registration.event, [contact.box])
                 link = self._links.page(buyer_link(self._links.signer, contact))
                 if person is not None:
@@ -692,6 +698,7 @@ def _ended_before(series: Series, occurrence: Occurrence) -> Series:
 def _cancelled_by_series(view: EventView) -> bool:
     """Whether an occurrence was cancelled by an update of its series."""
     series = view.event.spec.series
+    # `told` records what the series' combined mail announces for this event.
     by_series = series is not None and series.told in (
         SeriesAnnouncement.CANCELLATION,
         SeriesAnnouncement.REFUNDS,

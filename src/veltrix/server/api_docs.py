@@ -115,6 +115,7 @@ def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[s
                 for media_type, content in operation.get("requestBody", {}).get("content", {}).items()
                 if "example" in content  # not for files
             ]
+            # `rows` is the height of the text area for the request body.
             groups[operation["tags"][-1]].append(
                 {
                     "id": operation["operationId"],

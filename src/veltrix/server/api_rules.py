@@ -52,6 +52,7 @@ def apply_api_rules(
         read = operation
         changes = [by_route[other, path] for other in (*_EDITS, "DELETE") if (other, path) in by_route]
         edit = next((change for change in changes if change.method in _EDITS), None)
+        # An editable resource gets an ETag, and the operations that change it get If-Match.
         if edit is not None and (edit.if_match or not edit.open_to):
             if not read.etag:
                 read, by_route[edit.method, path] = _with_etag(read, edit), _with_etag(edit, edit)
@@ -62,6 +63,7 @@ def apply_api_rules(
             read = _with_paging(read)
         by_route[method, path] = _with_consistency(read, queries)
     for (method, path), operation in by_route.items():
+        # Actions on a registration compare If-Match with the registration's own ETag.
         if path.startswith(f"{_REGISTRATION}/") and operation.keyed and not operation.if_match:
             by_route[method, path] = _with_if_match(operation, read_registration, locks)
     return [_with_dry_run_check(operation, body_max_bytes) for operation in by_route.values()]

@@ -53,6 +53,7 @@ class FactFollower:
             try:
                 async for batch in subscription:
                     self._apply(batch)
+                    # Tell the gateway how far the log is decided, for the requests that await a decision.
                     self._gateway.advanced(batch.partition, batch.next_offset)
             except PortError as error:
                 _log.warning("feed_interrupted", error=str(error))
@@ -90,6 +91,7 @@ class FactFollower:
         if missing and self._next_expected.get(head.partition, 0) <= missing:
             self._forget(head.partition)
             self._next_expected[head.partition] = missing + 1
+        # `relayed_seq` is the number of the last fact that was published to the feed.
         behind = head.relayed_seq >= self._next_expected.get(head.partition, 0)
         self._missing[head.partition] = head.relayed_seq if behind else 0
 

@@ -85,6 +85,8 @@ class ProbeOperations:
 
     def checks(self) -> dict[str, bool]:
         """The result of each readiness check, by name."""
+        # `reserve` is the stock of encryption keys for personal data in new commands. `halted` partitions of
+        # the command log accept no commands, and `stuck` partitions decide none.
         return {
             "started": self._state.started,
             "not_stopping": not self._state.stopping,

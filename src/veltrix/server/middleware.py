@@ -73,7 +73,9 @@ class Middleware:
 
         After False, `admit` refuses and reports it.
         """
+        # The HTTP server sets `state` only if there are too many connections.
         is_open = not (self._state.stopping or scope.get("state"))
+        # `take` returns the seconds to wait, which is 0 within the rate limit.
         return is_open and not self.rates.take(self.rates.address(scope, headers))
 
     def admit(self, request: HttpRequest) -> None:
@@ -102,6 +104,7 @@ class Middleware:
 
         Streams opened with a link check that themselves. Requests other than GET always run to completion.
         """
+        # `still` is an optional callback that checks whether the caller is still authorized.
         reauthorize = request.still
         if reauthorize is None and request.key is not None:
             reauthorize = partial(self.identify, request, operation)

@@ -124,6 +124,7 @@ def _load_samples() -> dict[str, dict[str, Any]]:
 def _samples_for(component: str) -> dict[str, Any]:
     """The sample values of a component's fields, plus the lists `null` and `left_out` of fields to set to
     null or omit."""
+    # Later tables override earlier ones. The table "every" applies to all components.
     tables = [
         _load_samples()["every"],
         _load_samples().get(component.removesuffix("In").removesuffix("Out"), {}),

@@ -155,6 +155,7 @@ class RegistrationService:
         base = self.base
         base.state.stopping = True
         await self.jobs.close()
+        # End the server-sent event streams, and the watchers that feed them.
         await base.hub.stop()
         await base.lines.stop()
         if not await self._middleware.wait_until_idle(self.settings.stop_timeout_s):

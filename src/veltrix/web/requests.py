@@ -467,6 +467,7 @@ def accept_patch() -> tuple[bytes, bytes]:
 
 def receive_nowait(receive: Receive) -> Message | None:
     """The client's next ASGI message if it has already arrived; otherwise None."""
+    # Run the coroutine for one step: it finishes without suspending only if a message is ready.
     waiting = receive().__await__()
     try:
         next(waiting)

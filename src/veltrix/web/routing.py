@@ -25,6 +25,7 @@ class Route:
         self.path = path
         self.names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
         self.operations = {operation.method: operation for operation in operations}
+        # The operations for OPTIONS and HEAD, used unless the path declares its own.
         self._otherwise: dict[str, Operation] = {}
         if self.operations:
             self._otherwise["OPTIONS"] = Operation(

@@ -96,19 +96,20 @@ class PassSaleSync:
             view = await self._queries.event(occurrence.event) if occurrence.event else None
             if view is not None and view.event.status in PUBLISHED:
                 hashes = (await self._event_cache.find(view.event.id)).hashes
-                shown = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
-                source, on_sale = copy_request_body(shown), True
+                event_body = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
+                source, on_sale = copy_request_body(event_body), True
                 break
-        last = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
+        last_start = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
+        # Passes exist only for admission tickets, not for add-ons or donations (which admit nobody).
         tickets = {
             ticket_type["key"]: {name: ticket_type[name] for name in _TAX_FIELDS}
             for ticket_type in source["categories"]
             if ticket_type.get("addon_to") is None and ticket_type.get("admits") != 0
         }
         languages = await self.languages(organizer, source.get("languages"))
-        settings = PassSaleSettings(_inherited_fields(source, languages), tickets, last, on_sale)
+        settings = PassSaleSettings(_inherited_fields(source, languages), tickets, last_start, on_sale)
         _inherit_codes(settings, source)
-        # Round trip, to compare with the stored one.
+        # Round-trip through JSON, so that the result is comparable with the stored settings.
         return msgspec.json.decode(msgspec.json.encode(settings), type=PassSaleSettings)
 
     async def sync_if_changed(self, record: Record[Series]) -> None:
@@ -123,8 +124,11 @@ class PassSaleSync:
         if _without_wording(settings) == _without_wording(series.card_model):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
-        key, once = series_api_key(record.document.organizer, record.id), f"{series.card_changes} {digest}"
-        await self._jobs.start(key, self.job_kind, PassSyncParams(record.id), once=once)
+        api_key, idempotency_key = (
+            series_api_key(record.document.organizer, record.id),
+            f"{series.card_changes} {digest}",
+        )
+        await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), once=idempotency_key)
 
     async def step(self, context: _Context) -> int | None:
         """Apply the new settings to the event. They are saved last, so that a retry after a crash misses
@@ -175,6 +179,7 @@ class PassSaleSync:
             current | old_fields | {"form": current["form"] | old_fields["form"]}, EventIn, strict=False
         )
         spec, _ = parse_event_spec(body, (await self._event_cache.latest(sale.id)).hashes, sale.spec)
+        # The sale as it would be without manual edits, normalized by parsing so that it is comparable.
         last_synced = editable_fields(replace(sale, spec=spec))
         patch = {
             name: value
@@ -263,6 +268,7 @@ def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) ->
     """
     codes = [(name, code) for name in _CODE_LISTS for code in occurrence.get(name, ())]
     locked = {ticket_type["key"] for ticket_type in occurrence["categories"] if ticket_type.get("needs_code")}
+    # A code with `locks` is required for its ticket types, or for all types if it names none.
     locked.update(key for _, code in codes if code["locks"] for key in code["categories"] or settings.tickets)
     settings.locked = sorted(locked)
     for name, code in codes:

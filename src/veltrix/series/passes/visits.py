@@ -68,8 +68,10 @@ _log = get_logger("registration")
 
 ROUTE: Final = "POST /v1/registrations/{ref}/visits"
 VISIT: Final = "vis_"
+"""The prefix of visit ids."""
 _RETRY_MS: Final = 2_000
 _LEASE_MS: Final = 30_000
+"""How long a new visit is left to its HTTP request before the background worker takes over."""
 _POLL_MS: Final = 3 * 3_600_000
 """How often a booked visit is checked, in case a fact about it was missed."""
 _RECHECK_MS: Final = 60_000
@@ -119,6 +121,7 @@ class Visit(msgspec.Struct):
     holder: int = 1
     """The pass's holder version at the time of the request. A ticket transfer increments the version."""
     choice: VisitIn | UnsetType = UNSET
+    """The holder's request, with the chosen slot, seat and add-ons."""
 
 
 class VisitStore:
@@ -241,6 +244,7 @@ class PassVisits:
         visit = Visit(visit_pass.id, visit_pass.event, event.id, event.spec.starts_ms(), command)
         visit.actor, visit.holder, visit.choice = request.actor, visit_pass.holder, choice
         envelope = await self._build_envelope(visit_id, visit, visit_pass, occurrence)
+        # Fail before deducting the visit if the event's business rules are too old for this command.
         await self._submitter.gateway.require_rules_for(occurrence.partition, envelope.body)
         record = self.records.new(
             event.organizer,
@@ -370,6 +374,7 @@ class PassVisits:
             visit.refusal = Refusal.UNKNOWN_EVENT.value
             return await self._return_visit(record, visit)
         if decision.outcome is Outcome.ACCEPTED:
+            # The decision's subject is the id of the new registration.
             visit.registration, visit.stage = decision.subject, VisitStage.BOOKED
             # If the buyer withdrew meanwhile, the resulting check skipped this visit, so check it now.
             is_covered = await self._current_pass(record) is not None
@@ -384,7 +389,7 @@ class PassVisits:
         time of the next check, or 0 if no check is needed.
         """
         now_ms = self._clock.now_ms()
-        await self._queries.barrier()  # the next check is hours away
+        await self._queries.barrier()  # avoid a stale read: the next check is hours away
         ticket = await self._current_ticket(visit)
         occurrence = None if ticket is None else await self._load_occurrence(ticket.event)
         if ticket is None or not has_visit(ticket) or occurrence is None:
@@ -435,6 +440,7 @@ class PassVisits:
             and bool(visit_pass.active_tickets())
             and await is_same_person(self._vault, visit_pass, ticket)
         )
+        # As in a rebooking, `moved` marks a cancellation that another mail announces.
         command, name = Cancel(ticket.id, moved=is_announced or UNSET), f"{record.id}/cancel/{ticket.id}"
         if await self._commands.submit_named(occurrence, command, "card", name) is None:
             return False
@@ -477,7 +483,7 @@ class PassVisits:
             return None
 
     async def _seat_decision(self, record: Record[Visit], occurrence: CachedEvent) -> Decision | None:
-        """The decision about the seat, which is requested if need be; None if there is none yet."""
+        """Request the seat if necessary, and return the decision, or None if it is still pending."""
         decided = await self._queries.decision(record.value.command)
         if decided is None:
             await self._request_seat(record, occurrence)

@@ -90,6 +90,7 @@ class RebookingProgress(msgspec.Struct, omit_defaults=True):
     new_registration: str = ""
     departure: Departure | None = None
     refused_joins: int = 0
+    """How often `JoinOccurrence` was refused. The count gives each retry a new command id."""
 
 
 _Context = JobContext[RebookingParams, RebookingProgress]
@@ -111,6 +112,7 @@ class RebookingJob:
         self._commands = system_commands
         self._refund_accounts = refund_accounts
         self._replacements = replacements
+        # The job is `indivisible` because a partial run would leave an inconsistent state.
         self.job_kind = JobKind(
             "series-rebooking", RebookingParams, RebookingProgress, self.step, indivisible=True
         )
@@ -183,6 +185,7 @@ class RebookingJob:
         """Pair the old tickets with the new ones, or abort the job if they do not match."""
         old_tickets, new_tickets = _tickets_with_addons(old), _tickets_with_addons(new)
         target = (await self._event_cache.latest(new.event)).event
+        # A new ticket may be at another price step of the same type (regular instead of early bird).
         if (
             new.status not in SEATED
             or target.status is EventStatus.CANCELLED
@@ -242,6 +245,7 @@ class RebookingJob:
             arranged if any(arranged) else UNSET,
         )  # fmt: skip
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
+        # Older versions of the business rules cannot carry over discounts and refund terms.
         if await self._gateway.has_rules(target.partition, Fix.TICKETS_MOVE_WHOLE.since):
             command = replace(
                 command,
@@ -291,6 +295,7 @@ def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) ->
     name = ticket.code
     if name and (code := find_code(source.event.spec, name)) and code.encrypted:
         name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
+    # The `MOVED` prefix marks a code whose use stays counted at the original occurrence.
     return MovedDiscount(name and MOVED + name.lstrip(MOVED), ticket.group_price, ticket.refunded_minor)
 
 

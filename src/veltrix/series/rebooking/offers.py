@@ -161,9 +161,9 @@ class Rebookings:
         return await self._ports.queries.registration(claim.value.registration)
 
     async def _rules_can_move(self, registration: Registration, event: str) -> bool:
-        """Return whether the event's rules version can rebook the registration.
+        """Return whether the event's version of the business rules can rebook the registration.
 
-        Transferred tickets and arrangements need the journal.
+        Tickets that were transferred or have terms `arranged` by staff require a version with the journal.
         """
         if all(ticket.passed_on is UNSET and ticket.arranged is UNSET for ticket in registration.seats):
             return True
@@ -182,17 +182,17 @@ class Rebookings:
         """
         spec, tickets, now_ms = view.event.spec, registration.active_tickets(), self._ports.clock.now_ms()
         keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
-        has_any_step = keeps_prices and await self._gateway.has_rules(
+        allows_any_price_step = keeps_prices and await self._gateway.has_rules(
             view.partition, Fix.ANY_PRICE_STEP.since
         )
-        if view.event.status is not EventStatus.OPEN and not (by_staff and has_any_step):
+        if view.event.status is not EventStatus.OPEN and not (by_staff and allows_any_price_step):
             return False
         for ticket, key in zip(
             tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
         ):
             ticket_type, old_ticket_type = spec.ticket_type(key), event.spec.ticket_type(key)
             assert ticket_type is not None, "the occurrence can take the seat"
-            if key != ticket.category and not has_any_step:
+            if key != ticket.category and not allows_any_price_step:
                 return False
             if (
                 not keeps_prices
@@ -200,6 +200,7 @@ class Rebookings:
                 and ticket_type.price_minor != ticket.price_minor
             ):
                 return False
+            # `covered_minor` is the price that a payment arrangement replaced.
             allowed_minor = max(
                 ticket.price_minor + ticket.covered_minor,
                 _regular_minor(old_ticket_type) if old_ticket_type else 0,
@@ -214,6 +215,7 @@ class Rebookings:
             return False
         cached_event = await self._event_cache.find(event)
         query = Filter(event, ACTIVE, cached_event.hashes.person(email))
+        # Read at most one row, from the start of the list (-1).
         return bool(await self._ports.queries.registrations(query, -1, 1))
 
     async def rebook(
@@ -300,6 +302,7 @@ class Rebookings:
         for attempt in range(_ATTEMPTS_MAX):
             attempt_key = _attempt_key(once, attempt)
             if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
+                # An existing job must be restarted with its stored params (`Job.order`).
                 existing_job = await self._jobs.records.get(
                     event.organizer, JobRunner.id_of(key, kind, event.id, attempt_key)
                 )

@@ -1,8 +1,8 @@
 """API operations for rebooking: list the occurrences of a series that a registration can move to, and move
 it.
 
-The API calls these occurrences "other dates". `subject` is the caller's authorized access to the
-registration. `subject.link` is the ticket holder's secret link, or None if staff make the request.
+The API calls these occurrences "other dates". `access` is the caller's authorized access to the
+registration. `access.link` is the ticket holder's secret link, or None if staff make the request.
 """
 
 from __future__ import annotations

@@ -119,6 +119,7 @@ class LegacyRebookingJob:
         await self._refund_accounts.copy_to_rebooking(context.organizer, old, new, self._clock.now_ms())
         if progress.confirmed and new.status is RegistrationStatus.HELD:
             await self._submit(context, new, ConfirmHold(new.id), "confirm")
+        # Issue the invoice that `_deferred_invoice` postponed. `box` holds the encrypted buyer details.
         if (request := new.invoice_wish) is not UNSET and request.together:
             command = IssueInvoice(new.id, request.prefix, request.language, request.box)
             await self._submit(context, new, command, "invoice")
@@ -167,6 +168,7 @@ class LegacyRebookingJob:
         """Note what is left of each payment, and the day on which it arrived unless that is today."""
         zone, now_ms = event.spec.time_zone, self._clock.now_ms()
         today = local_day(now_ms, zone).isoformat()
+        # `held_minor` is the part that was not refunded; of that, `sending_minor` is being refunded now.
         lines = [line for line in statement_of(event, old).payments if line.held_minor > line.sending_minor]
         progress.payments = [
             (line.payment.source, line.held_minor - line.sending_minor, line.payment.reference)

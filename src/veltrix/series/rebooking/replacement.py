@@ -66,6 +66,7 @@ from veltrix.series.records import SeriesStore
 from veltrix.web.problems import Problem
 
 ROUTE: Final = "another date"
+"""The pseudo-route from which the ids of rebooking commands are derived."""
 _FULL_REFUND_PERCENT: Final = 100
 
 
@@ -142,6 +143,7 @@ class Replacements:
             raise Problem(Refusal.MAILBOX_UNPAID.value if is_mailbox else Refusal.NETWORK_UNPAID.value)
         if decision.outcome is not Outcome.ACCEPTED:
             raise Problem("date_taken")
+        # The decision's subject is the id of the new registration.
         return await self.load(decision.subject)
 
     async def load(self, registration_id: str) -> Registration:
@@ -152,6 +154,7 @@ class Replacements:
         return registration
 
     async def find(self, registration_id: str) -> Registration | None:
+        # Make sure that the following read sees all committed writes.
         await self._ports.queries.barrier()
         return await self._ports.queries.registration(registration_id)
 
@@ -177,6 +180,7 @@ class Replacements:
         """
         if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
             return None
+        # `lead_ms` is how far the current anchor lies before this occurrence's start.
         from_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
         series = await self._series_store.get_cached(event.organizer, event.spec.series.id)
         if series is not None and series.only_together:
@@ -219,6 +223,7 @@ class Replacements:
         if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
             # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.
             envelope.body.device = ""
+        # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
         envelope.body.origin = origin_of(target, network, person.email)
         from_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
         if from_ms is not None and from_ms < starts_ms:

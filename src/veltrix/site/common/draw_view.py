@@ -114,6 +114,7 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
     is_open, place = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN, drawn_place(registration)
     words, why_waiting = texts(fmt.language, "pages")["entry"], ""
     is_winner = has_won(registration, event)
+    # The last rank that got seats. Until the draw has finished, the entry's own rank stands in for it.
     last_place = (progress.last_seated_place or 0) if progress and progress.finished_ms else place
     if place and registration.status is RegistrationStatus.WAITLISTED:
         has_run_out = 0 < last_place < place
@@ -174,6 +175,7 @@ def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tu
         return words["entered"], ""
     if event.is_beacon_overdue(fmt.now_ms):
         return words["entered"], words["overdue_lead"]
+    # `given_up_ms` is set once the draw has stopped waiting for the beacon.
     has_given_up = event.draw is not None and event.draw.given_up_ms is not None
     awaits_beacon = phase is DrawPhase.CLOSED and draw is not None and draw.beacon and not has_given_up
     return words["entered"], words["beacon_lead" if awaits_beacon else "drawing_lead"]

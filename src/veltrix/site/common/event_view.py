@@ -365,6 +365,7 @@ def _max_tickets(
 
 
 _TERM_PATTERN: Final = re.compile(r"([a-z]+|\.[a-z0-9_-]{1,64})=([0-9a-f]{12})(?:-([0-9]{1,15})([A-Z]{3}))?")
+"""One term of a fingerprint. The groups are its name, hash, price and currency."""
 _FINGERPRINT_MAX_CHARS: Final = 16_384
 
 

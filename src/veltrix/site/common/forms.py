@@ -88,6 +88,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
         key for key in admission_keys for _ in range(_quantity(values, key) * seat_count(spec, key))
     ]
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
+    # The existing tickets as (index, type key). The key is "" if the quantities no longer include the type.
     rows: list[tuple[int, str]] = []
     while (type_key := values.get(f"s{len(rows)}.category")) is not None:
         requested = type_key if type_key in unassigned else _earlier_step_among(unassigned, type_key, spec)
@@ -97,6 +98,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     for position, (index, type_key) in enumerate(rows):
         if not type_key and unassigned:
             rows[position] = index, unassigned.pop(0)
+    # The contact's ticket must stay, so it takes the type of the last ticket, which is removed instead.
     if rows and not rows[0][1]:
         last_row = next((row for row in reversed(rows) if row[1]), None)
         if last_row is not None:

@@ -27,6 +27,7 @@ _VARY: Final = (b"vary", b"Accept-Language, Accept-Encoding")
 _ENTRY_BYTES: Final = 2_000
 """The approximate memory overhead of a cache entry, excluding its body and key."""
 _Key = tuple[str, str, str, bytes]
+"""The path, the query, the language in the URL, and the normalized Accept-Language header."""
 
 
 class RenderedPage(NamedTuple):

@@ -244,11 +244,14 @@ class Pages:
         request_content = fingerprint_content((identity.route, access.registration.id, content))
         envelope = self._submitter.envelope(identity, access.cached_event, command, request_content)
         access.add_preconditions(envelope)
+        # Changes cause mails, so they are rate-limited.
         await self._submitter.mail_limit.check_change(
             envelope, access.cached_event.event, access.registration
         )
+        # Schedule the follow-up checks of refunds and pass visits before the command is submitted.
         await self._submitter.announcer.announce(envelope.organizer, access.registration, command)
         outcome = await self._submitter.submit_form(request, envelope, access.cached_event.partition)
+        # The query parameter `done` selects the confirmation message.
         done = identity.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
             done += f"&seat={command.seat}"
@@ -260,6 +263,7 @@ class Pages:
 
     def registration_path(self, request: HttpRequest, decided: DecidedCommand) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""
+        # A command can change several registrations; `own` is the fact about the requester's.
         own_fact = decided.own
         if (
             decided.decision.outcome is not Outcome.ACCEPTED
@@ -405,6 +409,7 @@ def forces_light_theme(request: HttpRequest) -> bool:
 
 def security_headers(request: HttpRequest) -> Headers:
     """The security headers of a page. Only the organizer's websites may frame it, if any."""
+    # `sites` are the origins of the organizer's websites.
     if not (is_framed(request) and request.sites):
         return SECURITY_HEADERS
     policy = _CSP_PREFIX + " ".join(request.sites).encode("ascii")

@@ -25,8 +25,11 @@ from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
 
 _METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transfer"}
+"""The name of each payment method in the keys of the text catalogue."""
 _BY_HAND: Final = "by_hand"
+"""The name for all other methods, such as cash."""
 _FAILED: Final = "otherwise"
+"""The name for online refunds that failed and must be paid in another way."""
 
 
 class BankTransferView(NamedTuple):
@@ -264,6 +267,7 @@ def _refunds_by_method(statement: Statement) -> Counter[str]:
             line.owed_minor + line.sending_minor - failed_minor
         )
         amounts[_FAILED] += failed_minor
+    # Unary plus drops the entries that are not positive.
     return +amounts
 
 

@@ -361,6 +361,7 @@ class RegistrationViewBuilder:
     def _invitation_link(self) -> str:
         """Return an expired order's invitation link, but only to the invited person."""
         order = self._registration
+        # After a transfer or a corrected address, the holder may not be the invited person.
         is_invitee = self._only_ticket is None and order.held_since(order.holder) == 1 and not order.corrected
         if order.invitation is UNSET or order.status is not RegistrationStatus.EXPIRED or not is_invitee:
             return ""
@@ -503,6 +504,7 @@ class RegistrationViewBuilder:
                 continue
             answers_by_index = dict(enumerate(person.seat_answers))
             for index, ticket in enumerate(registration.seats):
+                # A ticket with its own encrypted data (`box`) has an attendee who answers for it.
                 if ticket.active and ticket.admits and ticket.box is None:
                     allowed = (answers_by_index.get(index) or {}).get(key) is True
                     position = registration.place_of(ticket.number)
@@ -746,11 +748,11 @@ class RegistrationViewBuilder:
         registration, fmt, spec = self._registration, self._fmt, self._event.spec
         statement = holder_statement((event, booked) for booked, event in self.summed_occurrences)
         is_cancelled = self._event.status is EventStatus.CANCELLED
-        is_open = is_cancelled and statement.total_minor > statement.fee_minor
-        open_lines = [
-            line for line in statement.payments if is_open and line.held_minor > line.refundable_minor
+        may_be_refunded = is_cancelled and statement.total_minor > statement.fee_minor
+        retained_payments = [
+            line for line in statement.payments if may_be_refunded and line.held_minor > line.refundable_minor
         ]
-        paid_by_holder = any(not line.by_previous_holder for line in open_lines)
+        paid_by_holder = any(not line.by_previous_holder for line in retained_payments)
         view = payment_view(
             statement, spec.time_zone, fmt, is_cancelled=is_cancelled, awaits_decision=paid_by_holder
         )
@@ -758,8 +760,10 @@ class RegistrationViewBuilder:
         if view is None or payment is UNSET:  # without payment terms, nothing is collected here
             return view and view._replace(due="")
         owes = statement.due_minor > 0 and registration.status in SEATED
-        is_real = registration.status is RegistrationStatus.CONFIRMED or bool(registration.invoices)
-        is_payable_online = self.accepts_real_payments or registration.is_test_mode or not is_real
+        needs_real_payment = registration.status is RegistrationStatus.CONFIRMED or bool(
+            registration.invoices
+        )
+        is_payable_online = self.accepts_real_payments or registration.is_test_mode or not needs_real_payment
         transfer = None
         if owes and payment.method is PaymentMethod.TRANSFER:
             deadline_ms = None if registration.overdue_since_ms else registration.hold_deadline_ms
@@ -771,7 +775,9 @@ class RegistrationViewBuilder:
         to_payer = "back_rest_to_payer" if statement.own_minor else "back_to_payer"
         return view._replace(
             transfer=transfer,
-            to_payer=self._text[to_payer] if any(line.by_previous_holder for line in open_lines) else "",
+            to_payer=self._text[to_payer]
+            if any(line.by_previous_holder for line in retained_payments)
+            else "",
             at_door=payment.method is PaymentMethod.AT_DOOR and not is_over,
             online=owes and bool(spec.payment and spec.payment.online) and is_payable_online,
             door_instead=bool(transfer and spec.payment and spec.payment.at_door)

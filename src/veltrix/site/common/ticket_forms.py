@@ -36,6 +36,7 @@ class TicketForm(NamedTuple):
 
     def price_of(self, addon: TicketTypeView) -> str:
         """Return the add-on's formatted price, undiscounted if the access code does not cover this ticket."""
+        # `before` is the price before the discount, or empty if there is no discount.
         return (self.is_beyond_code and addon.before) or addon.price
 
     @property

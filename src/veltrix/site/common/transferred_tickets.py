@@ -82,6 +82,7 @@ class TransferredTickets:
 
     async def _rebooked_from(self, source: OrderPart) -> list[OrderPart]:
         account, order = source.registration.account, source.order
+        # Registrations from older business rules have no `account` that would name their replacement.
         if account is UNSET:
             organizer = source.event.organizer
             rebooked = await self._booked_occurrences.current_registration(organizer, source.registration.id)

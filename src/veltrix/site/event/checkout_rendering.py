@@ -43,6 +43,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
 SLOTS_NOTICE: Final = "check_slots"
+"""The text key of the notice that asks the visitor to check the chosen time slots."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _ONE_DATE_ONLY: Final = dict.fromkeys(
     ("countdown", "reservation", "changes", "schedule", "few_dates", "is_preview", "seats_only", "waiting")

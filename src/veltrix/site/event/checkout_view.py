@@ -275,6 +275,7 @@ class Checkout:
     def ticket_rows(self) -> list[TicketRow]:
         """One row per ticket type, omitting past and future price steps."""
         tickets = [ticket for ticket in self.page.tickets if ticket.offer is not TicketTypeAvailability.NEXT]
+        # `leads` means that another price step follows this ticket type.
         current = [
             ticket
             for ticket in tickets
@@ -356,6 +357,7 @@ class Checkout:
         """
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
         uses_left = None if self.applied is None else self.applied.left
+        # `coded` means that the access code applies to the ticket type.
         is_shared = sum(row.category.coded for row in rows) > 1
         if uses_left is not None and uses_left < self.page.seats_most and is_shared:
             return False
@@ -381,6 +383,7 @@ class Checkout:
 
     @cached_property
     def seats(self) -> list[TicketForm]:
+        # For each ticket, the index of the first ticket of its group, which carries the group's price.
         firsts = first_seats(self._spec, self.steps)
         covered = {firsts[line.ticket] for line in self.quote.lines if line.uses_code}
         is_used_up = self.applied is not None and len(covered) == self.applied.left

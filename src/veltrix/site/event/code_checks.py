@@ -69,6 +69,7 @@ class CodeChecks:
             return AccessCodeCheck(fault=problem.code, stops=True)
         if code is None or (code.valid is not None and not code.valid.contains(self._clock.now_ms())):
             return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, stops=code is None)
+        # Do not count the uses by the visitor's own previous order.
         used = times_used(view.code_uses, code.hash) - code_uses_of(request.last_order, code.hash)
         uses_left = None if code.uses is None else code.uses - max(0, used)
         if uses_left is not None and uses_left <= 0:

@@ -12,6 +12,7 @@ from veltrix.site.common.ticket_types import TicketTypeAvailability, moment_text
 from veltrix.texts import texts
 
 _OLDEST_PAGE_S: Final = int(limits.EVENT_PAGE_FRESH_S) + limits.PAGE_SHARED_S + 1
+"""The maximum age of a page that was cached by this server and then by a proxy."""
 
 
 class Countdown(NamedTuple):

@@ -142,10 +142,12 @@ def _view(
     weaknesses = _weaknesses(proof)
     caveats = [words["weaknesses"][weakness] for weakness in weaknesses]
     is_from_drand = proof.signature is not None and "test_beacon" not in weaknesses
+    # Version 1 of the protocol proves only the drawn order, not who won.
     proves_winners = proof.protocol != protocol.VERSION_1
     is_revealed = (proof.results_hash if proves_winners else proof.secret) is not None
     if is_revealed:
         caveats.append(words["limit" if proves_winners else "limit_of_order"])
+    # Select the text keys of the explanation's sentences.
     listed, limit = ("fixed", "proved") if proves_winners else ("listed", "limit")
     source = "given_up" if proof.given_up_at else "beacon" if proof.chain_hash else "no_beacon"
     sentences = ("sealed", listed, source, "both" if source == "beacon" else "alone", limit)

@@ -115,6 +115,7 @@ _PERSONAL_FIELDS: Final = frozenset({"code", "new_code", "replaces"})
 _PREVIEW_NOTICE: Final = "preview"
 """The `notice` of a page that previews a draft."""
 _PRICE_NOTICE: Final = "price_now"
+"""The `notice` that asks the buyer to confirm a changed price."""
 
 
 class EventPages:
@@ -291,11 +292,13 @@ class EventPages:
             return self._render(request, view, values, status=409, notice="reserved_code", step=_TICKETS)
         fmt, notice = self._pages.formatter(request), ""
         shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
-        current = quote_form(view, values, tickets, code.applied, fmt)
+        current_quote = quote_form(view, values, tickets, code.applied, fmt)
         slots = SlotSelection(view, values, tickets, fmt)
         if slots.entry_fault or slots.faults:
             notice = SLOTS_NOTICE
-        elif _has_other_steps(current, tickets) or (current.total_minor > shown_minor and not code.fault):
+        elif _has_other_steps(current_quote, tickets) or (
+            current_quote.total_minor > shown_minor and not code.fault
+        ):
             notice = _PRICE_NOTICE
         elif values.get("gets") == "seat" and (
             slots.waits or self._would_be_waitlisted(request, view, code, tickets)
@@ -310,9 +313,9 @@ class EventPages:
                 values["key"] = next_idempotency_key(values["key"])
                 view = await self._view(request, values)  # free seats may have changed
                 code = await self._codes.check(request, view, values)
-                latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
-                costs_more = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
-                if problem.code != "key_reused" and (costs_more or _has_other_steps(latest, tickets)):
+                latest_quote = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
+                costs_more = problem.code == Refusal.PRICE_REFUSED and latest_quote.total_minor > shown_minor
+                if problem.code != "key_reused" and (costs_more or _has_other_steps(latest_quote, tickets)):
                     return self._render(request, view, values, status=409, notice=_PRICE_NOTICE, code=code)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(
@@ -512,6 +515,7 @@ class EventPages:
     async def _has_failed(self, command: str) -> bool:
         """Whether a queued order was refused, or has ended unpaid."""
         prior = await self._ports.queries.decision(command)
+        # `prior[0]` is the decision, and its subject is the registration's id.
         return prior is not None and (
             prior[0].outcome is not Outcome.ACCEPTED
             or has_ended_unpaid(await self._ports.queries.registration(prior[0].subject))
@@ -520,7 +524,7 @@ class EventPages:
     async def _envelope(
         self, request: HttpRequest, values: dict[str, str], event: Event, cached_event: CachedEvent
     ) -> Envelope:
-        """The command for the form. Raises `Problem`."""
+        """Build the registration command from the form. Raises `Problem`."""
         key, form = values.get("key", ""), event.spec.form
         if not is_strong_key(key):
             raise Problem("weak_key")

@@ -105,6 +105,7 @@ class EventPreviewOperations:
         now_ms = self._ports.clock.now_ms()
         event = Event(event_id or _UNSAVED_EVENT_ID, key.organizer, spec, "", now_ms, now_ms)
         pools = tuple(PoolView(pool.key, pool.capacity, 0, pool.capacity) for pool in spec.pools)
+        # An unsaved event has no waitlist and no position in the command log.
         return await self._render(request, EventView(event, pools, 0, 0, 0))
 
     @Operation(

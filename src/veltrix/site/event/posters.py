@@ -83,6 +83,7 @@ class PosterOperations:
         self._event_cache = event_cache
         self._brandings = brandings
         self._images = images
+        # Runs the PDF and image rendering in a separate process.
         self._isolation = isolation
         self._addresses = addresses
         self._preview_images = RecordStore(

@@ -44,6 +44,7 @@ class EventPreloader:
                 self._outdated.add(fact.fact.event)
 
     async def run(self) -> None:
+        # Logs failures and computes the growing delay between retries.
         backoff = _log.trouble("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
         next_full_reload_s = self._clock.monotonic_s()
         while True:

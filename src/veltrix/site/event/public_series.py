@@ -131,6 +131,7 @@ class PublicSeriesOperations:
         if not organizer.isprintable() or not is_id(SERIES, series_id):
             raise Problem("unknown_series")
         store = self._series_pages.store
+        # With `consistency=strong`, reads bypass the cache.
         if request.strong:
             series: Series | None = (await store.find(organizer, series_id)).value
         else:

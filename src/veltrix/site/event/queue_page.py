@@ -116,6 +116,7 @@ class _PendingRegistrationSource:
         partition = partition_of(event)
         progress = self._gateway.progress[partition]
         if queue_entry.offset is None:
+            # Not in the log yet: assume that every process has an equally long intake queue.
             ahead = (
                 self._gateway.intake.ahead(queue_entry) * self._settings.current.processes
                 + progress.undecided
@@ -237,6 +238,7 @@ class QueuedRegistrationOperations:
             queue_entry,
             task,
         )
+        # Open the event stream, without an event id to resume from.
         return self._hub.admit(source, "")
 
     async def _read_order(self, request: HttpRequest) -> RegisterBody:

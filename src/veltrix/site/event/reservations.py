@@ -113,6 +113,7 @@ class Reservations:
 
     async def is_key_spent(self, cached_event: CachedEvent, values: Mapping[str, str]) -> bool:
         """Whether the form's key belongs to an order that has ended unpaid or is another person's."""
+        # `public_ids` derives the command id from the key. The decision's subject is the order's id.
         prior = await self._queries.decision(cached_event.public_ids.of(values["key"][:256]))
         if prior is None or prior[0].outcome is not Outcome.ACCEPTED:
             return False
@@ -156,6 +157,7 @@ class Reservations:
         if (record := await self._payments.opened(cached_event.event.organizer, order)) is not None:
             was_open = record.value.stage is Stage.OPEN
             payment = (await self._payments.advance(record)).value
+            # `looked_ms` is when the status was last fetched. Without a fresh status, the order may be paid.
             is_unknown = was_open and payment.stage is Stage.OPEN and payment.looked_ms < asked_ms
             if payment.stage is Stage.PAID or is_unknown:
                 return False

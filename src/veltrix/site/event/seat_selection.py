@@ -72,6 +72,7 @@ def checkout_map(
         pools.append(pool)
     if not pools or not occupancy.has_room_for(pools):
         return None
+    # For each ticket, the index of the first ticket of its group.
     firsts = first_seats(
         spec, (ticket_type.key for _, ticket_type, _ in _seated_tickets(spec, occupancy.hall, values))
     )

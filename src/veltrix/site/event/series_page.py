@@ -55,7 +55,9 @@ _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 _PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
 _MONTH: Final = re.compile(r"[12]\d{3}-(?:0[1-9]|1[0-2])", re.ASCII)
 _NEXT_SHOWN_MAX: Final = 5
+"""How many of the next occurrences determine the page's metadata and its common time and venue."""
 _NEXT_LISTED_MAX: Final = 3
+"""How many of the next occurrences are listed in addition to the calendar."""
 _SEARCHED_MAX: Final = 40
 """How many upcoming occurrences are searched for available ones."""
 

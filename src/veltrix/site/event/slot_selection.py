@@ -67,6 +67,7 @@ class SlotSelection:
         slots = [
             slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, type_key, slot)
         ]
+        # A ticket that is valid on no day admits only to its slots, so it needs at least one.
         if needs_one and not slots and ticket_type and ticket_type.valid_days == ():
             self.faults.append(text["choose_time"])
         if len(slots) > limits.TIMED_ADDONS_PER_TICKET_MAX:

@@ -74,6 +74,7 @@ class AddedQuestions:
         ticket, form = await self._open_questions(access, command)
         if not form.questions:
             return await pages.submit_and_redirect(request, access, identity, command, content)
+        # The dialog's form sends `asked`, so without it the questions have not been shown yet.
         if "asked" not in values:
             return self._dialog(request, access, name, values, command.category, form)
         answers_identity = pages.request(access, f"{name}/change", values)
@@ -123,6 +124,7 @@ class AddedQuestions:
         questions: dict[str, Question] = {}
         for question in ticket_questions(form, [command.category]):
             condition = question.only_if
+            # Questions for all ticket types were asked before, unless they depend on a new question.
             if not question.asked_with and not (condition and condition.question in questions):
                 continue
             if is_answered(question, answers):

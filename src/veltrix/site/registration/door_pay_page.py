@@ -100,9 +100,8 @@ class DoorPayPages:
             await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),
         )
-        if (
-            can_pay_online and open_payment is not None and open_payment.value.one_mail
-        ):  # the button continues this payment
+        # The button continues an open combined payment (`one_mail`), so show that payment's amount.
+        if can_pay_online and open_payment is not None and open_payment.value.one_mail:
             due_minor = open_payment.value.amount_minor or due_minor
         response = self._pages.page(
             request,

@@ -54,6 +54,7 @@ from veltrix.web.signatures import NoBody
 from veltrix.web.url_repair import lenient_query
 
 _PURPOSE: Final = "new address"
+"""Tokens are encrypted for a purpose, so that one kind of token cannot be used as another."""
 _SENT_PURPOSE: Final = "mail to a new address"
 _HOUR_MS: Final = 3_600_000
 _T = TypeVar("_T")
@@ -169,6 +170,7 @@ class AddressProofs:
         target = _change_target(token, registration)
         if target is None:
             raise Problem("address_link_over")
+        # The link is valid if the holder is unchanged, or if its own confirmation was the only change.
         next_version = version_after(token.holder, target.holder_skips)
         state_after_confirmation = (
             next_version,
@@ -334,6 +336,7 @@ class EmailChangeOperations:
             Allowance.ADDRESSES, email, once or self._ports.entropy.token(8).hex()
         ):
             raise Problem("too_many_mails")
+        # Add an hour, because the current time is rounded down.
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
         holder = access.holder or registration.holder
         token = _ConfirmationToken(registration.id, holder, email, until_h, access.seat or 0)
@@ -390,6 +393,7 @@ class EmailChangeOperations:
             fingerprint_content((request_identity.route, registration.id), body),
         )
         access.add_preconditions(envelope)
+        # Apply the new address to the booking's other registrations too.
         async with self._corrections.following.propagating(None, registration, command):
             outcome = await self._submitter.submit_form(request, envelope, cached_event.partition)
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
@@ -397,6 +401,7 @@ class EmailChangeOperations:
         await self._notify_old_address(
             cached_event.event, old_contact, for_all=await self._applies_to_booking(registration, token.seat)
         )
+        # The new link needs the holder version that follows the token's.
         holder = await following_holder(
             self._ports.queries, registration.event, registration.id, token.seat, token.holder
         )

@@ -149,6 +149,7 @@ def _fully_credited(documents: Iterable[Invoice]) -> set[str]:
     """Return the numbers of the invoices that credit notes have cancelled in full."""
     remaining_minor, credited = Counter[str](), set[str]()
     for document in documents:
+        # `cancels` marks a credit note, and `about` is the number of the invoice that it credits.
         if document.cancels and document.about is not UNSET:
             remaining_minor[document.about] -= document.total_minor()
             credited.add(document.about)

@@ -166,6 +166,7 @@ class OrderPageBuilder:
         self._booking = parts["together"]
         self._all_dates = self._booking and self._booking.active
         rebooking = parts["other_dates"]
+        # `instead` is the replacement of an order that was rebooked.
         self._has_moved = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
         self._tickets = [] if parts["card"] else view.seats  # a pass is not scanned at the door
         self._active = [ticket for ticket in self._tickets if ticket.active]
@@ -311,10 +312,12 @@ class OrderPageBuilder:
     def _give_back_title(self) -> str:
         if self._view.status in _WITHDRAW_TEXTS and self._access.seat is None:
             return str(self._text[_WITHDRAW_TEXTS[self._view.status]])
+        # `returns` lists the cancellable dates, and `whole` means that they can only be cancelled together.
         if self._booking and self._booking.returns and (self._booking.whole or not self._view.may_cancel):
             return str(self._text["give_back_all_dates"])
         if self._parts["card"] or (self._view.status == "held" and self._access.seat is None):
             return str(self._text["cancel_order"])
+        # Without active tickets, the count 2 selects the plural.
         return str(self._text["give_back_tickets"].format(count=len(self._active) or 2))
 
     def _give_back_options(self) -> Iterator[GiveBackOption]:
@@ -392,6 +395,7 @@ class OrderPageBuilder:
             yield MenuItem(text["companion_add"], "companion", "plus")
         if any(ticket.more for ticket in self._tickets):
             yield MenuItem(text["addon_add"], "addons", "plus")
+        # Offer the dialog unless the order was rebooked, or the dialog would only say that it cannot be.
         if rebooking and not rebooking["instead"] and rebooking["why"] != text["date_not"]:
             yield MenuItem(text["change_date"], "date", "calendar")
         if numbers := [ticket.number for ticket in self._tickets if ticket.may_pass_on]:

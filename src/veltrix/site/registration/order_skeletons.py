@@ -38,6 +38,7 @@ from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.site.registration.slot_page import TicketSchedule
 
 _OWN_TEXTS: Final = ("name", "email", "lead")
+"""The text fields of `RegistrationPageView` that differ between buyers."""
 _FREE_TEXT_KINDS: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
 """The kinds of question for which the page depends only on whether there is an answer."""
 

@@ -43,6 +43,7 @@ class RefundStatus:
                 amounts[line.payment.id] = payment.withdrawn_minor
         for dispute in account.disputes if account else ():
             amounts[dispute.payment] -= dispute.offset_minor
+        # Unary plus drops the entries that are not positive.
         return +amounts
 
     async def _online_payments(self, organizer: str, lines: Iterable[PaymentLine]) -> list[PaymentRecord]:

@@ -84,6 +84,7 @@ _MAILING_ACTIONS: Final = ("register", "paid", "address")
 """The actions after which the page reports a bounce of the ticket mail."""
 _READERS: Final = Audience.HOLDER | Audience.FORMER_HOLDER
 _ORDER_ACTIONS: Final = ("refund_account", "invoice")
+"""The actions that a former holder can still take."""
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
 _HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "visit", "date", "addons")
 """Actions whose confirmation message would be wrong for a cancelled event, whose registrations keep their
@@ -136,15 +137,15 @@ class RegistrationViewLoader:
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
-            ahead = await self._waitlists.ahead(
-                registration, access.cached_event.partition
-            )  # too long to count
+            # The waitlist of a draw is too long to count in the database for every request.
+            ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
         elif registration.status is RegistrationStatus.WAITLISTED:
             ahead = await queries.waiting_ahead(registration)
         joins_late = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
         if joins_late and await self._gateway.has_rules(
             access.cached_event.partition, Fix.ONE_ADMISSION.since
         ):
+            # Show the price for the remaining days. Prorating modifies the order, so work on a copy.
             registration = replace(registration)
             prorate_waiting_tickets(event, registration, now_ms)
         builder = RegistrationViewBuilder(
@@ -307,7 +308,7 @@ class RegistrationRenderer:
             view = event_view(event, fmt.language, fmt.now_ms)
             validity = cache(partial(ticket_validity, event.spec, fmt=fmt))
             facts = event_facts(event.spec, fmt, is_cancelled=event.status is EventStatus.CANCELLED)
-            # shared by many language preferences
+            # Key the skeletons by content, because many language preferences yield the same translation.
             translation = identity_of(event) or object(), fmt.language
             skeletons = self._skeletons.get(
                 translation, fmt.now_ms, partial(OrderSkeletons, event, fmt.language)

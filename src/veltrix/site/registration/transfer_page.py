@@ -163,6 +163,7 @@ class TicketTransferPages:
                 raise self._submitter.refused(request, outcome)
             updated_registration = None if outcome.own is None else outcome.own.fact.registration
         if updated_registration is None:  # not decided yet
+            # The link depends on whether the ticket will move to a registration of its own.
             split = await self._registrations.transfer_splits_off(
                 access.registration, ticket.number, access.cached_event.partition
             )
@@ -195,6 +196,7 @@ class TicketTransferPages:
             or prior_decision[1] is None
         ):
             return None
+        # `prior_decision` is (decision, fact); the fact has the registration before and after the transfer.
         previous_state = prior_decision[1].fact.previous
         ticket = next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
         if ticket is None:

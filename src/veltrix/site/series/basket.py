@@ -83,6 +83,7 @@ def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
         chosen or offers,
         key=lambda offer: (bool(offer.page.closed), offer.view.event.spec.starts_ms() <= now_ms),
     ).view
+    # For counters, `or_` takes the maximum per key and `and_` the minimum.
     free = reduce(or_, (Counter(free_by_pool(offer.view)) for offer in offers))
     taken = (Counter(offer.view.slots_taken) for offer in chosen or offers)
     return replace(
@@ -178,6 +179,7 @@ class Basket(Checkout):
         """Whether the submitted form showed the present questions, times, price steps and total."""
         for date in self.dates:
             terms, *steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_MARK)
+            # "1" only selects the date, and records no terms to compare.
             if terms not in ("1", _terms(date.view.event.spec)) or steps not in ([], date.steps):
                 return False
         if self.is_course and len(chosen_events(self.values)) != len(self.dates):

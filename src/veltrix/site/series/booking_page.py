@@ -213,6 +213,7 @@ class BookingPages:
         """Go to the payment or to the order, and remember in the browser that this address has booked."""
         first_registration = await self._ports.queries.registration(booking.dates[0].registration)
         assert first_registration is not None, "its date was taken"
+        # A new registration has holder version 1.
         path = f"/r/{self._signer.link(first_registration.id, 1)}"
         if awaits_online_payment(first_registration) and not missed_slots(first_registration):
             response = self._pages.redirect(request, f"{path}/checkout", "&form=1")

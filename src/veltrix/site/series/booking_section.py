@@ -144,6 +144,7 @@ class BookingPart:
         if access.seat is not None:
             return None
         order = await self._booked_occurrences.order_occurrences(registration)
+        # `held` are the occurrences whose tickets the buyer has not transferred.
         occurrences = order.held
         if len(occurrences) == 1 and not order.transferred_due():
             return None

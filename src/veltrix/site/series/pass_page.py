@@ -64,7 +64,9 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _SEARCHED_MAX: Final = 60
+"""How many upcoming occurrences are searched for bookable ones."""
 _OFFERED_MAX: Final = 8
+"""How many bookable occurrences one page shows."""
 
 
 class BookableOccurrence(NamedTuple):

@@ -72,11 +72,11 @@ class RebookingPart:
         series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
         if alternatives is None:
             is_cancelled = event.status is EventStatus.CANCELLED and access.registration.status in ACTIVE
-            if not (is_cancelled and event.spec.is_date):  # otherwise their mail promised information here
+            # For a cancelled occurrence, the cancellation mail promised information on this page.
+            if not (is_cancelled and event.spec.is_date):
                 return None
-            perhaps_later = await self._rebookings.series_if_allowed(
-                access.registration, event
-            )  # as in a course
+            # Rebooking may be allowed although no date is available yet, as in a course.
+            perhaps_later = await self._rebookings.series_if_allowed(access.registration, event)
             reason = "" if perhaps_later else texts(language, "pages")["date_not"]
             return {"dates": [], "instead": None, "why": reason, "series": series}
         zone, fmt = event.spec.time_zone, self._pages.formatter(request)
@@ -191,6 +191,7 @@ class RebookingPages:
         registration, done = access.registration, ""
         if await self._part.claim_minor(access):
             command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
+            # Schedule the check that sends online refunds before the command is submitted.
             await self._submitter.announcer.announce(
                 access.cached_event.event.organizer, registration, command
             )

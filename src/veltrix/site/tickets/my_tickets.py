@@ -201,6 +201,7 @@ class MyTicketsOperations:
             for event, registration, link, buyer in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
+        # The period number is the deduplication key, so at most one mail is sent per period.
         period = self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
         if await self._mail_limit.admit(Allowance.LINKS, email, f"{organizer} {period}"):
             await self._mailer.send(organizer, email, "", mail, once=f"my tickets {period}")

@@ -63,6 +63,7 @@ class TicketDownloads:
         self._pages = pages
         self._tickets = tickets
         self._updates = updates
+        # Runs the PDF rendering in a separate process.
         self._isolation = isolation
         self._pdfs_in_progress = 0
 

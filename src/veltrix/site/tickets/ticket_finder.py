@@ -112,6 +112,7 @@ class TicketFinder:
                 event, _ENDED_STATUSES, person=person, payments=_REFUND_DUE
             ),  # their page explains the refund
         ):
+            # The cursor -1 starts at the first row.
             for match in await queries.registrations(query_filter, -1, limits.PAGE_MAX_ROWS):
                 links += [
                     (match, link) for link in self._links(match, person, guest=query_filter.guest is not None)
@@ -133,9 +134,11 @@ class TicketFinder:
         registration_ids = []
         for decision, numbered in await self._queries.history(event, person, -1, limits.PAGE_MAX_ROWS):
             fact = None if numbered is None else numbered.fact
+            # A decision's subject is the id of the registration or event that the command concerned.
             if is_id(REGISTRATION, decision.subject):
                 registration_ids.append(decision.subject)
                 if fact and fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.seat is not None:
+                    # The transferred ticket may have moved to a new registration with a derived id.
                     registration_ids.append(received_id(decision.subject, fact.seat))
         buyers = []
         for registration_id in dict.fromkeys(registration_ids):
