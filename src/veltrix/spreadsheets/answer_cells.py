@@ -130,6 +130,7 @@ class AnswerColumn:
     def _parse_choices(self, text: str) -> list[str]:
         """The choices in a cell. The longest match wins, so a choice whose label contains a separator is
         found whole."""
+        # The parts alternate between labels and separators, so the search below steps by two.
         parts = _CHOICE_SEPARATOR.split(text)[: 4 * limits.CHOICES_MAX]
         keys, start = [], 0
         while start < len(parts):

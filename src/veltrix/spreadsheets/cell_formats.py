@@ -18,7 +18,9 @@ from xml.parsers import expat
 DisplayedCells = Mapping[tuple[int, int], str]
 """Displayed texts by zero-based row and column."""
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].')
+"""The parts of a number format that are not digits: quoted or escaped text, brackets and padding."""
 _CODE_FORMAT: Final = re.compile(r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*(?:0[-0 ()/\x01]*){2,}|\+[0#]+")
+"""A format such as `00000` or `+0`, after each literal was replaced by the character U+0001."""
 _READ_BYTES: Final = 256 * 1024
 
 
@@ -79,6 +81,7 @@ def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str])
     def begin(name: str, attributes: dict[str, str]) -> None:
         nonlocal style, value
         tag = _local_name(name)
+        # `c` is a cell and `v` its value. The attributes are reference (`r`), style (`s`) and type (`t`).
         if tag == "row":
             position[:] = [int(attributes["r"]) - 1 if "r" in attributes else position[0] + 1, -1]
         elif tag == "c":

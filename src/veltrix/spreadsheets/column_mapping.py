@@ -191,6 +191,7 @@ class HeadingMatcher:
         keys, layout = [layout_key(text) for text in heading], recognize_layout(heading)
         columns = [filled_cells(samples, index) for index in range(len(heading))]
         self._drop_implausible(fields, columns)
+        # Only the layouts of known products have a name.
         if layout.name:
             for name, candidates in layout.columns.items():
                 if key := next((key for key in candidates if key in keys), None):

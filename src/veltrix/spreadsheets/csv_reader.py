@@ -50,6 +50,7 @@ _ALPHABETS: Final[tuple[tuple[str, tuple[str, ...]], ...]] = (
     ("cp850", _WESTERN),
 )
 _OTHER_SCRIPTS: Final = re.compile("[\u0370-\u04ff]+")
+"""A run of Greek or Cyrillic letters."""
 _VOWELS: Final = re.compile("[аеёиоуыэюяіїєαεηιουωάέήίόύώ]", re.IGNORECASE)
 _PUNCTUATION: Final = frozenset("\u00a0’‘“”„‚«»‹›–—…•·€°§©®™´´ˈ")
 
@@ -63,6 +64,7 @@ def decode(raw: bytes, declared: str = "") -> tuple[str, str]:
         if raw.startswith(mark):
             return _decode_strictly(raw, charset).removeprefix("\ufeff"), charset
     if b"\0" in raw[:4_096]:
+        # Latin text in UTF-16 has its zero bytes at odd offsets if it is little-endian.
         charset = "utf-16-le" if raw[1:200:2].count(0) >= raw[:200:2].count(0) else "utf-16-be"
         return _decode_strictly(raw, charset), charset
     try:

@@ -46,6 +46,7 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
 
     name: str = ""
     marks: list[list[str]] = []
+    """Sets of headings. A file that has all headings of one set was exported by this product."""
     prepaid: bool = False
     lists_tickets: bool = False
     method_headings: list[str] = []

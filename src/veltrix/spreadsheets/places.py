@@ -24,6 +24,7 @@ class PlaceNames:
         self._slots = options.slots
         self._seats = defaultdict[tuple[str, ...], set[str]](set)
         for key in options.spots:
+            # A seat can be named by its full key, or by row and number without the section.
             for name in key, " ".join(key.split("/")[-2:]):
                 self._seats[_words(name)].add(key)
 

@@ -123,12 +123,14 @@ class RowConverter:
         self._places = PlaceNames(options)
         self.arrangement = options.arrangement
         self._tickets_max = options.seats_max
+        # Only Veltrix's own exports have a column with registration ids.
         self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._exported else (self._cells(row).get("status", "") for row in rows)
         self._standings = StandingReader(layout, options, columns.headings, statuses)
         used, meanings = set(columns.fields.values()), layout.meanings()
         has_cancelled = "cancelled" in columns.fields and not layout.name
         self._unused: list[_UnusedColumn] = []
+        # The indexes of cancellation columns other than the mapped one, by field name.
         self._further_cancelled: dict[str, int] = {}
         for index, text in enumerate(() if self._exported else heading[: limits.SPREADSHEET_COLUMNS_MAX]):
             if index in used:

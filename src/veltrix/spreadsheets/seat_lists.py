@@ -78,6 +78,7 @@ class SeatSheet:
         seen = (seen_column(heading, body, index, field or None) for index, field in enumerate(fields))
         self.columns = [column for column in seen if column.heading or column.samples]
         is_list = bool({"seat", "count"} & set(fields))
+        # Lines that are all much wider than the heading indicate a drawing.
         if not chosen and (not is_list or all(_filled(cells) > _filled(heading) + 1 for cells in body)):
             return self._drawn_rows()
         entries = self._entries(start, heading, fields)
@@ -110,6 +111,7 @@ class SeatSheet:
                 first_spelling = self._spellings.setdefault((field, cell.casefold().rstrip(".")), cell)
                 entry[field] = f"{entry[field]} {first_spelling}".strip()
             own_row = table_name(row_name(entry["table"])) if entry["table"] else row_name(entry["row"])
+            # A last line without a row name is probably an unlabelled total.
             is_bare_total = (
                 number == last_number and len(entries) > 1 and row and not (own_row or has_merged_rows)
             )
@@ -164,14 +166,16 @@ class SeatSheet:
             if others and (letters := split_label(name)[0]) and letters == split_label(cells[others[0]])[0]:
                 name, others = letters, [first, *others]
             labels = [split_label(cell, name)[1] or AISLE for cell in cells]
-            places = [index for index in others if labels[index][0].isdecimal()]
-            is_ruler = fields_of([name]) == ["row"] or (
+            seat_columns = [index for index in others if labels[index][0].isdecimal()]
+            is_column_header = fields_of([name]) == ["row"] or (
                 first > 0 and cells[first : first + 2] == ["1", "2"] and not rows
             )
-            if places and not (is_ruler or TOTAL.match(name)):
-                seats = [FileSeat(text, line=number) for text in labels[places[0] : places[-1] + 1]]
+            if seat_columns and not (is_column_header or TOTAL.match(name)):
+                seats = [
+                    FileSeat(text, line=number) for text in labels[seat_columns[0] : seat_columns[-1] + 1]
+                ]
                 rows.append(FileRow(section, name, seats))
-                self._mark_unused(number, range(places[0], places[-1] + 1))
+                self._mark_unused(number, range(seat_columns[0], seat_columns[-1] + 1))
                 self.unused.pop(f"{column_letters(first)}{number}", None)
             elif others:
                 self._mark_unused(number)
@@ -184,6 +188,7 @@ class SeatSheet:
             if title not in sections or len(sections) == 1:
                 self._mark_unused(number)
         long_rows = [row for row in rows if len(row.seats) > 1 or len(row.seats[0].numbers) > 1] or rows
+        # More than half of the rows must look like a drawing.
         if 2 * sum(map(_looks_drawn, long_rows)) <= len(long_rows):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         self.columns = []

@@ -75,6 +75,7 @@ def around_table(seats: list[FileSeat]) -> list[FileSeat] | None:
     centre = sum(seat.point for seat in seats) / len(seats)
     ring = sorted(seats, key=lambda seat: cmath.phase(seat.point - centre))
     closed, first = [*ring, ring[0]], ring.index(seats[0])
+    # The shoelace formula for the area of a polygon.
     area = sum(left.x * right.y - right.x * left.y for left, right in pairwise(closed)) / 2
     gaps = _gaps(closed)
     is_table = max(gaps) < _TABLE_GAP_MAX * sum(gaps) and area > _TABLE_ROUNDNESS_MIN * sum(gaps) ** 2

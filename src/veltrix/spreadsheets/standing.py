@@ -20,6 +20,7 @@ from veltrix.spreadsheets.layouts import Layout, Meaning, has_cue, layout_key, o
 from veltrix.spreadsheets.reader_protocol import ChosenStatus, Guess, ReaderFault, ReadOptions
 
 SHOWN_CHARS: Final = 80
+"""The maximum length of a cell's text in an error or warning."""
 FURTHER_CANCELLED: Final = "unused/"
 """The field name prefix of additional cancellation columns; the heading follows it."""
 _DATE: Final = re.compile(
@@ -74,6 +75,7 @@ class StandingReader:
         self._fields = set(headings)
         is_about_method = layout_key(headings.get("paid", "")) in ordinary_layout().method_headings
         self._paid = _PAID if is_about_method else (*_PAID, Meaning.METHOD)
+        # In the export of a `prepaid` product, an order counts as paid unless a cell says otherwise.
         self._is_prepaid = layout.prepaid and bool(self._fields & {"status", "cancelled", "price", "order"})
         self._is_deposit = has_cue("deposit", headings.get("paid", ""))
         self._is_guessed = not (options.columns or layout.name)
@@ -83,6 +85,7 @@ class StandingReader:
             status_meaning(text, self._meanings) for text in self._statuses
         )
         is_ticked = any(self.meaning(text) is Meaning.YES for text in self._statuses)
+        # If attendees are marked explicitly, rows with a blank status are skipped.
         self._needs_yes = is_ticked or (
             self._has_yes and bool(options.columns or options.guess is Guess.CELLS)
         )
@@ -116,6 +119,7 @@ class StandingReader:
         """
         standing, status = Standing(), self._statuses[cells.get("status", "")]
         cancelled_field = self._cancellation_field(cells, status)
+        # The option `again` also imports people who cancelled.
         if cancelled_field and not self._options.again:
             standing.left_out = _fault(cancelled_field, "not_attending", cells)
         else:

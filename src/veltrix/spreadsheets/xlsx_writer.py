@@ -97,6 +97,7 @@ class _SheetWriter:
         self._sheet = self._book.add_worksheet(title)
         self._sheet.freeze_panes(1, 0)
         for index, column in enumerate(self._columns):
+            # Answer columns have dotted names, such as `answers.diet`.
             default_width = _ANSWER_WIDTH if "." in column.name else _DEFAULT_WIDTH
             width = _TIME_WIDTH if column.kind is ColumnType.TIME else _WIDTHS.get(column.name, default_width)
             self._sheet.set_column(

@@ -142,6 +142,7 @@ class EventCauses:
             )
             if last_attempt and last_attempt.value.problem:
                 account = await self.accounts.of(event.organizer)
+                # Report that a payment could not be opened, unless the account was checked afterwards.
                 if account is None or account.checked_ms <= last_attempt.document.created_ms:
                     yield Task(TaskKind.NOT_OPENED, event.id)
         if event.status is EventStatus.OPEN:

@@ -29,6 +29,7 @@ class Notified(msgspec.Struct):
     cases: frozenset[str]
     recalled_ms: int
     is_repeat: bool = False
+    """Whether the notification was only a reminder, without new cases."""
 
 
 class Sale(msgspec.Struct):
@@ -70,6 +71,7 @@ class NotificationState(msgspec.Struct):
 
         The first call only records the totals.
         """
+        # Wait until the totals of every event have been computed at least once.
         is_counted = all(snapshot.counted_ms for snapshot in listing.snapshots.values())
         if not is_counted or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
             return []

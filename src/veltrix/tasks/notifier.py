@@ -65,7 +65,7 @@ class TaskNotifier:
                     if record := await self._claim(organizer, is_periodic=organizer not in pending):
                         pending.discard(organizer)
                         await self._review(record)
-            except PortError as error:  # failures of engines are reported elsewhere
+            except PortError as error:  # storage failures are reported elsewhere
                 _log.debug("not_checked", error=str(error))
             except Exception:
                 _log.exception("task_review_failed")
@@ -113,10 +113,12 @@ class TaskNotifier:
                 return
             await self._announcer.announce(organizer, review.unsent, listing)
             record, review.unsent = stored, None
+        # Pause in proportion to the review's duration, to limit the load from large organizations.
         pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * limits.TASK_PAUSE_FACTOR)
         earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
         idle_ms = 0 if listing.outdated else limits.TASK_IDLE_MS
         self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
-        if review.heard != previous_state or review.earliest_ms > now_ms:  # the latter is this review's lease
+        # Write only to save a changed state, or to release the lease that this review took.
+        if review.heard != previous_state or review.earliest_ms > now_ms:
             review.earliest_ms = earliest_ms
             await self._reviews.change(record, review, due_ms=self._due_ms[organizer])

@@ -110,12 +110,14 @@ class OrganizationCauses:
                 if event.spec.hall and event.status in UPCOMING and event.created_ms <= restore.restored_ms:
                     yield Task(TaskKind.RESOLD_SEATS, event.id)
         for event, pause in await self.restores.paused(self.ports.queries, organizer, prune=True):
+            # Each kind of pause has a task kind of the same name.
             yield Task(TaskKind[pause.upper()], event.id)
 
     async def _stalled_work(self, organizer: str) -> AsyncIterator[Task]:
         """Yield a task for each event and kind of stalled background work, linking to the oldest stalled
         item.
         """
+        # The key is the event id, followed by the group and name of the work's label in the text catalogue.
         paths = defaultdict[tuple[str, str, str], list[str]](list)
         for stall in await self.stalls.of_organizer(organizer):
             if stall.kind is WorkKind.JOB and (job := await self.jobs.records.get(organizer, stall.id)):

@@ -167,6 +167,7 @@ class TaskList:
 
     def _is_outdated(self, view: EventView, snapshot: Snapshot) -> bool:
         offset, _ = self._last_facts.get(view.event.id, (-1, 0))
+        # Outdated means that a fact arrived after the snapshot, and the view is at another log position.
         return offset >= snapshot.next_offset != view.next_offset
 
     def _needs_count(self, view: EventView, snapshot: Snapshot) -> bool:
@@ -192,7 +193,7 @@ class TaskList:
         )
 
     async def _refresh(self, view: EventView, snapshot: Snapshot, *, count: bool) -> Snapshot:
-        await asyncio.sleep(0)  # an adapter may never suspend
+        await asyncio.sleep(0)  # yield to other requests, since some stores never suspend
         now_ms = self._clock.now_ms()
         if view.event.status is EventStatus.DRAFT:
             return Snapshot(view.next_offset, now_ms) if count else snapshot

@@ -155,6 +155,7 @@ def _icons() -> Mapping[str, bytes]:
     icons = {}
     for scale in (1, 2, 3):
         side = _ICON_POINTS * scale
+        # Draw the letter V, given on a 24-unit grid, at four times the size for anti-aliasing.
         large = Image.new("RGB", (side * 4, side * 4), _DEFAULT_COLOUR)
         shape = [(4.5, 6.5), (12, 19), (19.5, 6.5), (15.3, 6.5), (12, 12.3), (8.7, 6.5)]
         ImageDraw.Draw(large).polygon([(x * side / 6, y * side / 6) for x, y in shape], fill="white")

@@ -27,6 +27,7 @@ _RETRY: Final = b"retry: 2000\n"
 data."""
 _WAKE_BATCH_SIZE: Final = 50
 _STUCK_BEATS: Final = 4
+"""A client is dropped after more than this many heartbeats without a successful write."""
 
 
 class StreamSource(Protocol):

@@ -26,6 +26,7 @@ def form_error(fault: FieldFault, language: str) -> str:
     text, full_stop = fault_text(fault.code, language), words["full_stop"]
     message, remedy = text.fault.format_map(params), text.remedy.format_map(params)
     if is_in_cents:
+        # Omit a remedy that contains a non-zero number, because that number is in minor units.
         if set(remedy) & set("123456789"):
             return f"{words['amount']}{full_stop}"
         message = words["amount"]

@@ -44,9 +44,9 @@ def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> Merg
     """Merge the submitted fields into the currently stored ones. In a conflict `fields` has the submitted
     value."""
     seen_hashes = dict(pair.rpartition("=")[::2] for pair in submitted.get(SEEN, "").split())
-    hashes_valid = VERSION in seen_hashes and seen_hashes[VERSION] == submitted.get(
-        VERSION, ""
-    )  # otherwise any field may have changed; no version means no conflict check
+    # Without hashes for the submitted version, every field counts as changed by this user. If the form has no
+    # version either, conflicts are not checked.
+    hashes_valid = VERSION in seen_hashes and seen_hashes[VERSION] == submitted.get(VERSION, "")
     rows = _row_numbers(current)
     result = MergeResult(dict(current))
     for name, text in submitted.items():

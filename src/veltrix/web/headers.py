@@ -27,7 +27,9 @@ class HeaderFault(ValueError):
 
 
 _STRONG_CHARS: Final = limits.PUBLIC_KEY_MIN_BITS // 6 + 1
+"""The minimum length of a strong key, at 6 bits per base64 character."""
 _SF_STRING = re.compile(r'"((?:[ !#-\[\]-~]|\\["\\])*)"(?:\s*;.*)?')
+"""A quoted string of a structured field (RFC 8941), with optional parameters."""
 _BARE = re.compile(r"[!#-~][!-~]*")
 is_bare_key: Final = re.compile(rb"[!#-~][!-~]{0,%d}" % (limits.HEADER_VALUE_MAX_CHARS - 1)).fullmatch
 """Matches an Idempotency-Key without quotes, the most common form."""

@@ -74,6 +74,7 @@ class SharedContent:
     async def compress_in_steps(self) -> None:
         """Prepare all codings of a body that is too large to compress in one step of the event loop. For
         text without repetitions, such as hashes."""
+        # Adding 16 to `wbits` selects the gzip format.
         as_gzip = zlib.compressobj(wbits=16 + zlib.MAX_WBITS, strategy=zlib.Z_HUFFMAN_ONLY)
         as_brotli = brotli.Compressor(quality=self._quality)
         gzip_parts, brotli_parts = [], []

@@ -84,4 +84,5 @@ def _split_query(path: str) -> tuple[str, str]:
 def _clean_segment(part: str) -> str:
     if _EXACT_SEGMENT.fullmatch(part):
         return part
+    # Normalize the segment like a typed code, and drop whitespace from line wrapping.
     return _SURROUNDING_PUNCTUATION.sub("", "".join(code_spellings(part)[0].split()))

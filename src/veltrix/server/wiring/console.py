@@ -115,6 +115,7 @@ class Console:
         provider = base.identity_provider
         console = _console_pages(base, sign_ins, jobs)
         devices = Devices(console, base.event_cache, door)
+        # Helpers are the door staff who check attendees in with their own devices.
         helpers = HelperPages(
             console,
             base.ports.queries,

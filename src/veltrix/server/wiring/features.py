@@ -477,6 +477,7 @@ class InvoiceHandlers:
 
 def _measurements(base: Foundation) -> Measurements:
     gateway = base.submitter.gateway
+    # The callback reports whether many requests are waiting for a decision.
     return Measurements(
         base.ports.documents,
         base.ports.clock,

@@ -105,6 +105,7 @@ class Externals:
     ports: Ports
     signer: Signer
     isolation: Isolation
+    """Runs tasks such as parsing untrusted files in a separate process."""
     meters: Meters
     tracer: Tracer
     payment_providers: Mapping[str, BookedProvider]
@@ -114,6 +115,7 @@ class Externals:
     """The search index. If None, people are searched in this process's memory."""
     calibrator: Calibrator | None = None
     beacon: Beacon | None = None
+    """The public source of randomness for draws."""
     http_processes: int | None = None
     """The number of HTTP processes on this machine, or None in a cluster."""
 
@@ -126,6 +128,7 @@ class Stores:
         self.series = SeriesStore(ports, signer)
         self.visits = VisitStore(ports.documents, ports.clock, ports.entropy, signer)
         self.payments = payment_records(ports.documents, signer, ports.entropy)
+        # The simulated payment provider of test mode.
         self.practice = BuiltInTestProvider(ports.documents, ports.clock, ports.entropy, signer, base_url)
         self.payment_accounts = AccountStore(
             ports.documents,
@@ -155,6 +158,7 @@ class Stores:
         self.mail_accounts = MailAccountStore(ports.documents, signer, ports.entropy, ports.clock)
         self.withheld_mails = WithheldMailStore(ports.documents, signer, ports.entropy)
         self.locks = Locks(ports.documents, signer, ports.entropy, ports.clock)
+        # Records the background work that keeps failing.
         self.stalls = Stalls(ports.documents, signer, ports.entropy, ports.clock)
         self.retries = Retries(self.stalls, ports.clock, ports.entropy)
 
@@ -315,6 +319,7 @@ class Foundation:
 
     def _build_submitter(self, settings: Settings) -> CommandSubmitter:
         ports = self.ports
+        # A stock of encryption keys for the personal data in new commands.
         reserve = KeyReserve(ports.vault, settings.key_block, settings.keys_reserved_low)
         gateway = CommandGateway(
             ports,

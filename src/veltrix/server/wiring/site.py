@@ -115,6 +115,7 @@ def site_handlers(
     invitations = features.registrations.invitation_links
     companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
     passes = _pass_part(base, features, pages)
+    # The keys are template variables: `card` is a pass, and `together` a multi-date booking.
     section_loaders: dict[str, SectionLoader] = {
         "card": passes.part,
         "of_card": passes.of_visit,

@@ -28,6 +28,7 @@ def event_cover(event: Event, colour: str) -> str:
 @lru_cache(maxsize=limits.PAGES_CACHED)
 def cover_svg(event: str, colour: str = "") -> str:
     """The cover image as SVG, to inline in a page or to use as a file."""
+    # The last three bytes select motif, hue shift and colour. The motifs use the others for their shapes.
     seed = blake2b(event.encode(), digest_size=32).digest()
     colour = colour or _PALETTE[seed[31] % len(_PALETTE)]
     hue, lightness, saturation = rgb_to_hls(*(part / 255 for part in bytes.fromhex(colour[1:7])))

@@ -292,13 +292,11 @@ class EventPages:
             return self._render(request, view, values, status=409, notice="reserved_code", step=_TICKETS)
         fmt, notice = self._pages.formatter(request), ""
         shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
-        current_quote = quote_form(view, values, tickets, code.applied, fmt)
+        current = quote_form(view, values, tickets, code.applied, fmt)
         slots = SlotSelection(view, values, tickets, fmt)
         if slots.entry_fault or slots.faults:
             notice = SLOTS_NOTICE
-        elif _has_other_steps(current_quote, tickets) or (
-            current_quote.total_minor > shown_minor and not code.fault
-        ):
+        elif _has_other_steps(current, tickets) or (current.total_minor > shown_minor and not code.fault):
             notice = _PRICE_NOTICE
         elif values.get("gets") == "seat" and (
             slots.waits or self._would_be_waitlisted(request, view, code, tickets)
@@ -313,9 +311,9 @@ class EventPages:
                 values["key"] = next_idempotency_key(values["key"])
                 view = await self._view(request, values)  # free seats may have changed
                 code = await self._codes.check(request, view, values)
-                latest_quote = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
-                costs_more = problem.code == Refusal.PRICE_REFUSED and latest_quote.total_minor > shown_minor
-                if problem.code != "key_reused" and (costs_more or _has_other_steps(latest_quote, tickets)):
+                latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
+                costs_more = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
+                if problem.code != "key_reused" and (costs_more or _has_other_steps(latest, tickets)):
                     return self._render(request, view, values, status=409, notice=_PRICE_NOTICE, code=code)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(

@@ -57,11 +57,12 @@ class TicketPage:
         if tickets is None:
             return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
         spec, language = tickets.event.spec, pages.language(request)
+        # `tickets.subject` is the access that the link grants, and `tickets.seats` are the valid tickets.
         facts, registration = (
             event_facts(as_scheduled(spec, tickets.schedule), pages.formatter(request)),
             tickets.subject.registration,
         )
-        days = {
+        validity_by_ticket = {
             ticket.number: scheduled_validity(spec, registration, ticket.number, pages.formatter(request))
             for ticket in tickets.seats
         }
@@ -79,8 +80,8 @@ class TicketPage:
                 tickets.subject, tickets.view.name, pages.formatter(request)
             ),
             join_url=join_url_for(tickets.event, registration),
-            days=days,
-            day=next(iter(days.values())) if len({*days.values()}) == 1 else None,
+            days=validity_by_ticket,
+            day=next(iter(validity_by_ticket.values())) if len({*validity_by_ticket.values()}) == 1 else None,
             link=tickets.subject.link,
             single=tickets.subject.seat,
             zone=spec.time_zone,

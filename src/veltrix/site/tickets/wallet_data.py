@@ -44,6 +44,7 @@ def _wallet_pass_serials(presence: Presence) -> set[WalletPassSerial]:
 
     A ticket with its own encrypted personal data (`box`) belongs to that guest, not to the order's contact.
     """
+    # Earlier versions of the registrations count too, because serials change with the holder.
     versions = presence.versions()
     as_contact = {
         WalletPassSerial(version.id, ticket.number, ticket.holder)

@@ -109,6 +109,7 @@ class WalletUpdates:
         self._event_cache = event_cache
         self._brandings = brandings
         settings = live_settings.current
+        # The clients for Apple's push service and Google's object API; None where updates are disabled.
         self.pushes, self.objects = settings.pass_pushes, settings.pass_objects
         self.passes = RecordStore(
             ports.documents, links.signer, ports.entropy, "wallet-pass", WalletPassRecord
@@ -328,6 +329,7 @@ class WalletUpdates:
     async def _upload_to_google(self, content: WalletPassContent, links: WalletPassLinks) -> None:
         """Upload a ticket to Google, and its event unless this process has already uploaded that version."""
         assert self.objects is not None, "Google passes are recorded only if updates are enabled"
+        # The first object (index 0) is the event, and the second is the ticket.
         for index, (kind, google_object) in enumerate(links.objects(content).items()):
             content_hash = hashlib.sha256(msgspec.json.encode(google_object)).hexdigest()
             if index or self._uploaded_hashes.get(google_object["id"]) != content_hash:
@@ -382,5 +384,6 @@ def _content_hash(content: WalletPassContent) -> str:
 
     Newer fields count only if set, so that a software upgrade does not notify all phones.
     """
+    # The newer fields are the last three: `day_ends_at`, `change` and `schedule`.
     fields = (*content[:-3], *filter(None, content[-3:]))
     return hashlib.sha256(msgspec.json.encode(fields)).hexdigest()
