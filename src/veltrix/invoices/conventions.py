@@ -31,24 +31,28 @@ def choose_conventions(seller: InvoiceParty, buyer: InvoiceParty, language: str)
 
 
 def _tax_words(seller: str, buyer: str, language: str) -> dict[str, str]:
-    """Return the country-specific tax terms that override the language's default texts."""
-    local, words = texts(language, "invoices")["local"], dict[str, str]()
+    """Return the tax terms that override the language's default texts.
+
+    `seller` and `buyer` are country codes.
+    """
+    templates, words = texts(language, "invoices")["local"], dict[str, str]()
     seller_names, buyer_names = (
         _tax_names().get(country, {}).get(language) or _tax_names().get(country, {}).get("any", {})
         for country in (seller, buyer)
     )
     if tax := seller_names.get("tax"):
-        words = {key: local[key].replace("{tax}", tax) for key in ("price_taxed", "tax_on", "exempt")}
+        words = {key: templates[key].replace("{tax}", tax) for key in ("price_taxed", "tax_on", "exempt")}
         words["tax"] = tax
     if name := seller_names.get("number"):
         words["vat_id"] = f"{name} {{number}}"
     if name := buyer_names.get("number"):
-        words["buyer_vat_id"] = local["buyer_vat_id"].format(name=name)
+        words["buyer_vat_id"] = templates["buyer_vat_id"].format(name=name)
     return words
 
 
 @cache
 def _tax_names() -> dict[str, dict[str, dict[str, str]]]:
+    """Return the local names of the tax (`tax`) and tax id (`number`), by country and language."""
     return tomllib.loads((files("veltrix.invoices") / "tax_names.toml").read_text("utf-8"))
 
 
@@ -64,7 +68,7 @@ def _formats(language: str, country: str) -> tuple[NumberStyle | None, bool]:
     name = f"{language}_{country}"
     if language not in get_official_languages(country, de_facto=True) or not localedata.exists(name):
         return None, False
-    local = Locale.parse(name)
+    country_locale = Locale.parse(name)
 
     def style_of(locale: Locale) -> NumberStyle:
         symbols = locale.number_symbols["latn"]
@@ -74,6 +78,6 @@ def _formats(language: str, country: str) -> tuple[NumberStyle | None, bool]:
             locale.currency_formats["standard"].pattern.startswith("¤"),
         )
 
-    style = style_of(local)
+    style = style_of(country_locale)
     is_usual = style == style_of(Locale.parse(language, sep="-"))
-    return None if is_usual else style, local.date_formats["long"].pattern.startswith("M")
+    return None if is_usual else style, country_locale.date_formats["long"].pattern.startswith("M")

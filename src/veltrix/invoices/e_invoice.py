@@ -32,9 +32,10 @@ _BUSINESS_PROCESSES: Final = {
 }
 _DIGITS_MAX: Final = 2
 """The standard has no amounts with more decimals."""
-_INVOICE, _CREDIT_NOTE = "380", "381"
+_INVOICE, _CREDIT_NOTE = "380", "381"  # document type codes (UNTDID 1001)
 _SELLER: Final = "ram:SellerTradeParty"
-_SEPA, _TRANSFER, _MEANS_NOT_DEFINED = "58", "30", "1"
+_SEPA, _TRANSFER, _MEANS_NOT_DEFINED = "58", "30", "1"  # payment means codes (UNTDID 4461)
+# Identifier schemes. A Leitweg-ID addresses a German public body; a SIREN identifies a French company.
 _EMAIL, _LEITWEG_ID, _SIREN, _FRENCH_DIRECTORY = "EM", "0204", "0002", "0225"
 _NAMESPACES: Final = " ".join(
     f'xmlns:{prefix}="urn:un:unece:uncefact:{name}:100"'
@@ -109,7 +110,10 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
 
 
 def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
-    """Return an XML element for each invoice line. A line's `seats` are its ticket numbers."""
+    """Return an XML element for each invoice line.
+
+    A line's `seats` are its ticket numbers. The unit code `C62` means one item.
+    """
     items = []
     for number, (line, net_minor) in enumerate(
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
@@ -144,6 +148,7 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
 
 
 def _agreement(texts: InvoiceTexts) -> str:
+    """Return the element with the seller, the buyer and the buyer's references."""
     seller, buyer, is_french = texts.seller, texts.buyer, texts.profile is Profile.FRANCE
     seller_siren, buyer_siren = (siren_of(seller), siren_of(buyer)) if is_french else ("", "")
     contact = _contact(seller) if texts.profile is Profile.XRECHNUNG else ""
@@ -172,6 +177,7 @@ def _contact(seller: InvoiceParty) -> str:
 
 
 def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, contact: str = "") -> str:
+    """Return the seller's or buyer's element. The scheme `FC` marks a tax number, and `VA` a VAT id."""
     vat_id = international_vat_id(party.vat_id, party.country)
     other_id = "" if vat_id else party.vat_id
     tax_number = (party.tax_number or other_id) if name == _SELLER else ""  # buyers have no such field
@@ -221,6 +227,7 @@ def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
 
 
 def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
+    """Return the element with the payment details, taxes, totals and any referenced invoice (`about`)."""
     currency, account = invoice.currency, texts.account
     sums, total_minor = rate_sums(invoice.lines), invoice.total_minor()
     tax_minor = sum(rate.tax_minor for rate in sums)
@@ -283,6 +290,7 @@ def _identifier(name: str, value: str, scheme: str) -> str:
 
 
 def _date(day: str, namespace: str = "udt") -> str:
+    """Return the element for an ISO date, in format 102 (YYYYMMDD)."""
     return _leaf(f"{namespace}:DateTimeString", day.replace("-", ""), 'format="102"')
 
 

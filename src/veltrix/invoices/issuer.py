@@ -30,6 +30,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 T = TypeVar("T")
 _PROFILE_ID: Final = "profiles"
+"""The id of the record that stores an organizer's `_ProfileDetails`."""
 
 
 class BuyerForm(NamedTuple):
@@ -37,7 +38,9 @@ class BuyerForm(NamedTuple):
 
     country: str
     receipts: bool
+    """Whether the organizer issues receipts instead of tax invoices."""
     xrechnung: bool
+    """Whether the seller can issue XRechnung, the e-invoice format of German public bodies."""
 
 
 class _ProfileDetails(msgspec.Struct):

@@ -135,8 +135,15 @@ class InvoiceService:
         """
         if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
             return False
-        own, buyer = await self._buyer_in(registration, bill), await self._buyer_in(bill.registration, bill)
-        return own is None or buyer is None or not same_email(own.email, buyer.email)
+        local_buyer, billing_buyer = (
+            await self._buyer_in(registration, bill),
+            await self._buyer_in(bill.registration, bill),
+        )
+        return (
+            local_buyer is None
+            or billing_buyer is None
+            or not same_email(local_buyer.email, billing_buyer.email)
+        )
 
     async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
         """Return the buyer, or None if erased. The holder is used if old rules did not record the buyer."""
@@ -212,6 +219,7 @@ class InvoiceService:
             raise Problem("too_many_invoices")
         event, registration = bill.cached_event.event, bill.registration
         prefix = await self.prefixes.for_new_invoice(event)
+        # The invoice gets its own encryption key, from the reserve of keys created in advance.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._language(event, language)
@@ -222,7 +230,7 @@ class InvoiceService:
         command = bill.requested_command(prefix, language, payload)
         await submit(billing, command)
         if issued := await self._ports.queries.registration(registration.id):
-            await self.reconciler.review(issued, bill.order)  # another part may have changed meanwhile
+            await self.reconciler.review(issued, bill.order)  # another registration may have changed
 
     async def _billing_access(self, access: RegistrationAccess, bill: Bill) -> RegistrationAccess:
         """Return the caller's access to the billing registration.
@@ -302,6 +310,7 @@ class InvoiceService:
         for ticket in body.seats:
             texts.places.append((ticket.attendee or body.contact).name.strip())
         prefix = await self.prefixes.for_new_invoice(event)
+        # The invoice gets its own encryption key, from the reserve of keys created in advance.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._language(event, locale)
@@ -373,7 +382,7 @@ class InvoiceService:
             if any(invoice.holder in span for span in spans) and not invoice.received
         ]
         requested = await read_requested_invoice(self._ports.vault, registration)
-        is_buyer = any(1 in span for span in spans)
+        is_buyer = any(1 in span for span in spans)  # holder version 1 is the original buyer
         return [*invoices, shown(None, requested)] if requested is not None and is_buyer else invoices
 
     async def needs_address(self, bill: Bill) -> bool:

@@ -24,6 +24,7 @@ from veltrix.web.problems import Problem
 _UNDISPLAYED: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
 _ESCAPED: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
 _ATTEMPTS_MAX: Final = 20
+"""The number of attempts to render before all `_RARE_CHARACTERS` are replaced at once."""
 _RARE_CHARACTERS: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
 """Characters that Typst's fonts may lack: all but European letters, punctuation and currency signs."""
 _BACKGROUND_LIMITS: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
@@ -128,7 +129,8 @@ def render_pdf(compiler: Any, source: bytes, branding: dict[str, Any], invoice: 
     day = datetime.fromisoformat(invoice.date).replace(tzinfo=UTC)
     date = {"date": [day.year, day.month, day.day]}
     invoice_json = without_emoji(msgspec.json.encode(invoice.data | date).decode())
-    data = f"{msgspec.json.encode(branding).decode()[:-1]},{invoice_json[1:]}"  # logos are large
+    # Merge the two JSON objects as text, so that the large logo is not scanned for emoji.
+    data = f"{msgspec.json.encode(branding).decode()[:-1]},{invoice_json[1:]}"
     embedding = _XRECHNUNG if invoice.profile is Profile.XRECHNUNG else _FACTUR_X
 
     def typeset(data: str) -> bytes:

@@ -41,6 +41,7 @@ class InvoiceData(PersonalDataStore):
                     await self._invoices.keys.forget_wish(registration)
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:
+        """List in the erasure's result the invoices that are retained, and until when."""
         years = self._settings.current.invoice_years
         erased.kept_invoices = [
             KeptInvoice(invoice.name, registration.kept_until(invoice, years))

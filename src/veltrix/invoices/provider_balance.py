@@ -56,6 +56,7 @@ class ProviderBalance:
             movement.amount_minor or movement.detour is Detour.BYPASS
         ):
             self._row_by_payment[movement.payment] = row
+        # The money of a `BYPASS` movement never reaches the provider's balance.
         if month > self.month or movement.detour is Detour.BYPASS:
             return
         sums, net_minor = self._sums[movement.currency], movement.net_minor
@@ -75,7 +76,7 @@ class ProviderBalance:
         movement = row.movement
         if row.is_adjustment:  # if from an earlier month, it is the opening balance of a new account
             return {} if row.day.startswith(self.month) else {"connected": movement.net_minor}
-        if movement.detour is Detour.RESERVE:
+        if movement.detour is Detour.RESERVE:  # withheld or released by the provider
             return {"reserves": movement.net_minor}
         if not row.is_ours:
             return {"not_ours": movement.net_minor}

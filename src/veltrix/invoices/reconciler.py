@@ -40,6 +40,7 @@ from veltrix.web.problems import Problem
 
 _RETRY_MS: Final = 1_000
 _NEVER: Final = 0
+"""The `due_ms` of a finished check."""
 
 
 class InvoiceCheck(msgspec.Struct):
@@ -155,6 +156,7 @@ class InvoiceReconciler:
         )
 
     def _next_attempt_ms(self, record: Record[InvoiceCheck]) -> int:
+        """Return the time of the next retry. The delay grows with the time since the order changed."""
         now_ms = self._ports.clock.now_ms()
         return now_ms + max(_RETRY_MS, min(now_ms - record.value.changed_ms, limits.INVOICE_RETRY_MAX_MS))
 
@@ -176,7 +178,7 @@ class InvoiceReconciler:
             return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
         await self._gateway.require_rules(bill.cached_event.partition, Since.BOOKING_INVOICES)
         versions = _versions(bill)
-        if _versions(await self._load(check)) != versions:  # the parts were read one after the other
+        if _versions(await self._load(check)) != versions:  # changed during the non-atomic read
             return False
         decided = await self._commands.submit_named(
             bill.cached_event,
@@ -189,6 +191,7 @@ class InvoiceReconciler:
             raise Problem("overloaded")
         if decided.decision.refusal is Refusal.VERSION_CONFLICT:
             return False
+        # Skip the billing registration's version, which the command itself changes.
         return _versions(await self._load(check))[1:] == versions[1:]
 
     async def _load(self, check: InvoiceCheck) -> Bill | None:

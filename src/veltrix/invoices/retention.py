@@ -114,8 +114,9 @@ class InvoiceKeyRetention:
     async def _needed_until_ms(self, registration_id: str, key_id: str) -> int:
         """Return until when the key is needed, or 0 if nothing uses it.
 
-        The deadline of a requested invoice moves if its event is postponed. Tickets transferred under rules
-        10 or earlier have later documents under the same key.
+        The deadline of a requested invoice moves if its event is postponed. Up to version 10 of the business
+        rules, the registration created by a ticket transfer could get later documents under the same key, so
+        those registrations are checked too.
         """
         registration = await self._ports.queries.registration(registration_id)
         if registration is None:
@@ -126,10 +127,10 @@ class InvoiceKeyRetention:
         ends_ms = [
             _year_end_ms(int(invoice.date[:4]) + years) for invoice in registration.invoices_under(key_id)
         ]
-        receivers = [
+        transferred_ids = [
             received_id(registration.id, number) for number in transferred_ticket_numbers(registration)
         ]
-        ends_ms += [await self._needed_until_ms(receiver, key_id) for receiver in receivers]
+        ends_ms += [await self._needed_until_ms(transferred_id, key_id) for transferred_id in transferred_ids]
         return max(ends_ms, default=0)
 
 

@@ -25,6 +25,7 @@ _log = get_logger("registration")
 _T = TypeVar("_T")
 _DOUBLINGS_MAX: Final = 16
 INTERNAL: Final = "internal"
+"""The problem code of an unexpected exception."""
 _RELEASED_MESSAGES: Final = {
     ("work_interrupted", WorkKind.BOOKING): "booking_interrupted",
     ("work_interrupted", WorkKind.INVOICE): "invoice_not_decided",
@@ -101,7 +102,7 @@ class Retries:
                 _log.exception(_message("work_failed", kind), kind=kind, id=work.id, failures=failures)
         longest_s = limits.RETRY_OUTAGE_MAX_S if is_outage(error) else limits.RETRY_MAX_S
         pause_s: float = min(limits.RETRY_MIN_S * 2.0 ** min(failures - 1, _DOUBLINGS_MAX), longest_s)
-        jitter = 1 - self._entropy.token(1)[0] / 512
+        jitter = 1 - self._entropy.token(1)[0] / 512  # a random byte gives a factor between 0.5 and 1
         return self.clock.now_ms() + round(pause_s * jitter * 1000)
 
     async def succeeded(self, work: Document) -> None:
@@ -276,6 +277,7 @@ class DueWork(Generic[_T]):
             await self._retries.succeeded(record.document)
 
     async def _retry(self, record: Record[_T], unclaimed: Document, error: Exception) -> None:
+        """Record a failure and schedule the retry. `unclaimed` is the document before it was leased."""
         latest = await self._records.get(record.document.organizer, record.id) or record
         due_ms = await self._retries.failed(self._stalls_as(latest.value), unclaimed, error)
         is_unchanged = latest.document.version == record.document.version

@@ -82,7 +82,9 @@ class Stall:
     id: str
     event: str
     since_ms: int
+    """The time at which the work was originally due."""
     problem: str
+    """The error code of the latest failure, or `OVERDUE`."""
 
 
 class Failures(msgspec.Struct):

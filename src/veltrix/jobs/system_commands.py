@@ -55,6 +55,7 @@ class SystemCommands:
     ) -> bool:
         """Submit a command. Returns whether it was accepted. Raises `Problem` unavailable if it is not
         decided in time."""
+        # `box` is the command's encrypted personal data, which already carries the command id.
         payload = getattr(command, "box", None)
         envelope_id = (
             payload.command if payload is not None else system_command_id(cached_event, repr(command), "")
@@ -112,14 +113,14 @@ class SystemCommands:
         try:
             await self._gateway.append_and_wait(envelope, partition_of(event), limits.WAIT_DEFAULT_S, "")
         except Problem as problem:
-            if problem.code != "key_reused":
+            if problem.code != "key_reused":  # `key_reused` means that the original request came first
                 raise
 
     async def wait_until_decided(self, partition: int, end: int) -> None:
         """Wait until all records before the offset `end` are decided. Raises `Problem` unavailable on
         timeout."""
         gateway = self._gateway
-        awaited = gateway.watch("")
+        awaited = gateway.watch("")  # no command id, because only the partition's progress matters
         try:
             await gateway.wait_until_passed(partition, end - 1, awaited, limits.WAIT_MAX_S)
         finally:

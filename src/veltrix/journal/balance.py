@@ -85,6 +85,7 @@ class BalanceCheck:
 
 
 def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
+    """Return the totals of journal rows, in the form that `sums_of_account` returns."""
     sums = Sums()
     for row in rows:
         if isinstance(row, Charge):
@@ -97,6 +98,7 @@ def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
 
 
 def sums_of_account(registration: Registration) -> Sums:
+    """Return the totals that the registration's journal rows must add up to."""
     sums, account = Sums(), registration.account
     if registration.is_test_mode:
         return sums

@@ -83,7 +83,7 @@ class AdminActionRunner:
                 while await self.step() and not self._stopping:
                     pass
                 backoff.record_success()
-            except Fenced as error:  # another process carries it out
+            except Fenced as error:  # another process is executing the action
                 _log.debug("orders_moved", error=str(error))
             except PortError as error:
                 delay_s = backoff.record_failure(error)
@@ -103,6 +103,7 @@ class AdminActionRunner:
         notices = self._notices(action)
         if action.kind is AdminActionKind.TICKETS:
             notices = await self._ticket_notices(action)
+        # `wanted` selects what the action applies to; here its `ids` are notice ids.
         if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
             is_final = action.kind is AdminActionKind.DROP
             due_ms = None if is_final else self.clock.now_ms() + limits.SENDING_LIMIT_RETRY_MS
@@ -114,7 +115,7 @@ class AdminActionRunner:
                 await self.action_executor.resume(action.target, self.clock.now_ms())
                 await self.router.reroute([action.organizer])
         new_progress = await self.action_executor.carry_out(action, progress, self.clock.now_ms(), notices)
-        if new_progress.seq == action.seq:
+        if new_progress.seq == action.seq:  # the action's last page is done
             # Every direct mail has the stored kind `test_mail`, so log `target`, which has the real kind.
             log_fields = {"target": action.target} if action.kind is AdminActionKind.DIRECT_MAIL else {}
             _log.info(
@@ -193,7 +194,7 @@ class AdminActionRunner:
                 )
 
     def _notices(self, action: AdminAction) -> Sequence[Notice]:
-        """The notices that an action itself creates."""
+        """Return the notices for a message, direct mail, webhook or ping; other actions yield none."""
         if action.kind is AdminActionKind.MESSAGE:
             return list(self._message_notices(action))
         if action.kind is AdminActionKind.DIRECT_MAIL:

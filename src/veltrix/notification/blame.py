@@ -30,6 +30,7 @@ class _Suspect:
     answer: str
     """The mail server's response to the last attempt."""
     refused_s: float = 0.0
+    """The monotonic time of the latest refusal."""
     refusals: int = 0
     overtaken: int = 0
     """How many of this mail's refusals were followed by the acceptance of a new mail."""
@@ -55,16 +56,17 @@ class _Evidence:
     """The suspects that were refused since the last accepted mail."""
 
     def record_acceptance(self, claimed: Claimed, began_s: float) -> None:
-        cleared = self.forget(claimed.notice.id)
+        """Update the evidence after a mail was accepted in an attempt that started at `began_s`."""
+        accepted_suspect = self.forget(claimed.notice.id)
         is_new = claimed.fence == 1  # first attempt; a retry may be a suspect in another process
-        for notice, suspect in list(self.streak.items()):
+        for notice_id, suspect in list(self.streak.items()):
             if suspect.refused_s <= began_s:  # otherwise this mail may have been the last within a limit
-                del self.streak[notice]
+                del self.streak[notice_id]
                 if is_new:
                     suspect.overtaken += 1
                     suspect.was_overtaken_promptly |= began_s - suspect.refused_s <= limits.BLAME_PROMPT_S
-        if cleared is not None:
-            for suspect in self._mark_shared(cleared.answer):
+        if accepted_suspect is not None:
+            for suspect in self._mark_shared(accepted_suspect.answer):
                 suspect.overtaken = 0
 
     def record_refusal(self, notice: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
@@ -101,6 +103,7 @@ class _Evidence:
         return self.suspects.pop(notice, None)
 
     def _mark_shared(self, answer: str) -> list[_Suspect]:
+        """Attribute this server response to the account, and return the suspects that received it."""
         suspects = [suspect for suspect in self.suspects.values() if suspect.answer == answer]
         for suspect in suspects:
             suspect.is_shared = True
@@ -125,7 +128,7 @@ class Blame:
             evidence = self._evidence.setdefault(notice.target, _Evidence())
             return evidence.record_refusal(notice.id, address or notice.id, attempt, ended_s)
         if self._evidence and attempt.sent is Sent.ACCEPTED and notice.target in self._evidence:
-            if attempt.latency_s is not None:  # without the wait for a connection
+            if attempt.latency_s is not None:  # exclude the time spent waiting for a connection
                 began_s = max(began_s, ended_s - attempt.latency_s)
             self._evidence[notice.target].record_acceptance(claimed, began_s)
         return attempt

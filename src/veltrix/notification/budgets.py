@@ -35,6 +35,7 @@ class MailBudgets:
         self._counted: dict[str, tuple[str, int]] = {}
         """The target and the time of counting, for each mail in flight."""
         self._unused: dict[str, list[int]] = {}
+        """By target: the times of the reservations that the next `flush` releases."""
         self._postponed: dict[tuple[str, Priority], tuple[int, int]] = {}
         """By target and priority: the earliest due time of the recently postponed mails, and their number."""
 

@@ -30,7 +30,7 @@ class Dice:
     def random(self) -> float:
         """Return a number of at least 0 and below 1."""
         self._state = state = (self._state * _MULTIPLIER + _INCREMENT) & 0xFFFF_FFFF_FFFF_FFFF
-        return (state >> 11) * 2**-53
+        return (state >> 11) * 2**-53  # the top 53 bits, which is a float's precision
 
     def randrange(self, stop: int) -> int:
         """Return an integer of at least 0 and below `stop`."""

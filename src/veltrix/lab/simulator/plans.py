@@ -125,7 +125,7 @@ class PlannedNemesis(Nemesis):
         return tuple(strikes)
 
     async def inject_faults(self) -> None:
-        """Inject one fault after the other until `calm`."""
+        """Inject the planned faults in order, until `calm` is called."""
         loop = self._cluster.loop
         began_s = loop.time()
         for strike in self.planned:
