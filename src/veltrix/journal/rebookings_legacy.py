@@ -25,7 +25,9 @@ from veltrix.records.bookings import RebookingRecord, rebooking_records
 from veltrix.records.store import Record
 
 _ATTEMPTS: Final = 20
+"""The number of attempts per rebooking for which job ids are derived."""
 _PAYMENTS: Final = 51
+"""The number of payments per job for which command ids are derived."""
 _RECORDS_PER_PAGE: Final = 100
 
 
@@ -86,6 +88,7 @@ def _candidate_job_ids(record: Record[RebookingRecord], series: str) -> Iterator
 
 
 def _find_sending_job(numbered: NumberedFact, jobs: Iterable[str]) -> str:
+    """Return the id of the job in `jobs` that submitted the fact's command, or "" if none did."""
     ids = CommandIds((numbered.fact.organizer, "another date", numbered.fact.event, "system"))
     for job in jobs:
         if any(ids.of(f"{job}/money-{number}") == numbered.command for number in range(_PAYMENTS)):

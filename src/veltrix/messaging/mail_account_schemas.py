@@ -121,7 +121,7 @@ def parse_account(
     app = body.microsoft and MicrosoftApp(body.microsoft.tenant.strip(), body.microsoft.client_id.strip())
     sender = body.sender.strip()
     username = sender if body.username is UNSET else body.username.strip()
-    # Providers show app passwords in groups, which are copied with no-break spaces.
+    # Providers display app passwords in groups of characters, so a copied one may contain no-break spaces.
     password = re.sub(r"[\u00a0\u2007\u2009\u202f]", " ", body.password) if username else ""
     if not password and stored and imap in (None, stored.imap):
         login = (stored.host, stored.port, stored.security, stored.username, stored.microsoft)

@@ -112,6 +112,7 @@ class MailAccountOperations:
         self._servers = notification.mail_servers
         self._inboxes = inboxes
         self._checking: set[str] = set()
+        """The organizers whose account this process is currently checking."""
 
     @Operation(
         "GET",

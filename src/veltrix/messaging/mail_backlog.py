@@ -17,6 +17,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.mail_accounts import MailAccountStore
 
 _OVERDUE_MS: Final = 1_000
+"""How long after its due time a mail counts as overdue, and how long a job then waits."""
 
 
 class MailBacklog:
@@ -47,6 +48,7 @@ class MailBacklog:
         Return 0 if the admin action `last_action` is done, and no mail in the organizer's queue is overdue or
         waiting for the budget.
         """
+        # The progress holds the number of the last admin action that was executed.
         if (await self._notification.carried_out.progress()).seq < last_action:
             return _OVERDUE_MS
         target, budget = await self.route(organizer)

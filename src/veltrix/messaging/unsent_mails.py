@@ -25,6 +25,7 @@ from veltrix.records.store import RecordStore
 from veltrix.web.problems import Problem
 
 _ID: Final = "position"
+"""The id of each organizer's single `_Position` record."""
 
 
 class _Position(msgspec.Struct):

@@ -112,7 +112,7 @@ class WebhookOperations:
     async def _replay_creation(
         self, request: HttpRequest, organizer: str, body: EndpointIn
     ) -> JsonResponse[EndpointMade]:
-        await self._service.find(organizer, request.result)  # it may have been deleted
+        await self._service.find(organizer, request.result)  # raises if the endpoint was deleted
         return await self.create(request, organizer, body)
 
     @Operation(
@@ -162,6 +162,7 @@ class WebhookOperations:
         """Raise `Problem` if the body subscribes to webhook kinds that need an unfinished upgrade."""
         kinds = kinds_in(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
         if kinds:
+            # Endpoints belong to no log partition, so the rules version is checked on partition 0.
             await self._submitter.gateway.require_rules(0, max(map(rules_for, kinds)))
 
     @Operation(

@@ -171,7 +171,7 @@ async def check_run(
         violations += out_of_order(arrivals)
     violations += wrong_reads(exchanges, partitions, observer.lost_s)
     violations += _check_notices(run)
-    if cluster.shop is not None:
+    if cluster.shop is not None:  # the run includes online payments
         facts = list(run.facts)
         violations += check_bookings(facts)
         violations += check_shared_invoices(facts)

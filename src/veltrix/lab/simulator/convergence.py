@@ -22,6 +22,7 @@ def hasten_notices(cluster: Cluster) -> None:
 async def await_convergence(cluster: Cluster) -> list[str]:
     """Wait until all work is done, including the next day's checks. Return a violation on timeout."""
     pending = await _await_work(cluster)
+    # `shop` holds the payment provider and the shared stores, in runs with online payments.
     if not pending and cluster.shop is not None and await cluster.shop.skip_a_day(cluster.clock.now_ms()):
         pending = await _await_work(cluster)
     return [f"not converged {CONVERGED_S:.0f} simulated seconds after calm: {pending}"] if pending else []
@@ -62,7 +63,7 @@ async def _other_work(cluster: Cluster) -> str:
         return "unsent mails"
     if cluster.mail_provider is not None and cluster.mail_provider.reports_pending:
         return "bounces on their way"
-    if cluster.shop is not None:
+    if cluster.shop is not None:  # the run includes online payments
         for number, stored in ledger._tables.partitions.items():
             if not await cluster.shop.has_journal_of(number, stored.facts):
                 return "missing journal rows"

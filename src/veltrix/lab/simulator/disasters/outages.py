@@ -77,9 +77,11 @@ class Outage:
         self._random = cluster.chance.dice("outage")
         self._skips = round(self._random.choice(HOURS) * 3_600 / SKIPPED_S)
         skipping_s = at_s + BACKED_OFF_S + COUNTED_S
+        # Two seconds before the middle skip, while the cluster is running.
         midway_s = skipping_s + self._skips // 2 * (SKIPPED_S + AWAKE_S) - 2
         ends_s = skipping_s + self._skips * (SKIPPED_S + AWAKE_S)
         self.excused_payments: Container[str] = ()
+        """The payments that the final check allows to differ from the accounts: none after an outage."""
         self.moments = (at_s, at_s + 2, midway_s, ends_s + 1)
 
     async def strike(self, business: Business) -> list[str]:

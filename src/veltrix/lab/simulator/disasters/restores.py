@@ -102,6 +102,7 @@ class Restore:
         self._report = RestoreReport()
         self._paid: set[str] = set()
         self.excused_payments: set[str] = set()
+        """The payments that may differ from the accounts, because their excess refund was reported."""
         lost_s, back_s = at_s + LOST_S, at_s + LOST_S + RESTORED_S
         self.moments = (at_s, at_s + 1, at_s + LOST_S / 2, lost_s, back_s, back_s + 3)
 
