@@ -43,8 +43,11 @@ _WAITING = f"""
     FROM ({_LAST_FACTS}) last LEFT JOIN notification.positions planned USING (partition)
     WHERE coalesce(planned.seq, 0) < last.seq
 """
-"""Payment accounts and unresolved refunds are always due, so that they can be listed,
-and a due series only waits for a routine check."""
+"""A query that describes each piece of work of organizer $1 that is due by time $2.
+
+It skips payment accounts and unresolved refunds, which are always marked as due so that they can be listed,
+and due series, which only wait for a routine check.
+"""
 _FACTS_AFTER_JOURNAL = """
     SELECT data FROM ledger.decisions decision
     LEFT JOIN registration.journal_cursors stored USING (partition)

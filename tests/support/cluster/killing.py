@@ -104,6 +104,7 @@ class Killer:
             asyncio.get_running_loop().call_later(delay_s, self._kill, victims[0], Moment.REQUEST)
 
     def job_runs(self, server: Process) -> None:
+        """Kill the server that is running a job, if a kill is due."""
         if self._is_due(Moment.JOB):
             self._kill(server, Moment.JOB)
 
@@ -117,6 +118,7 @@ class Killer:
                         self._kill(process, Moment.PROVIDER)
 
     def _is_due(self, moment: Moment) -> bool:
+        """Count one moment, and return whether a process should be killed now."""
         if not self.wants(moment):
             return False
         self._countdowns[moment] -= 1
@@ -127,6 +129,7 @@ class Killer:
 
     def _kill(self, process: Process, moment: Moment) -> None:
         if process not in self._running:
+            # The process has already ended, so try again at the next opportunity.
             self._countdowns[moment] = 1
             return
         self._running.remove(process)

@@ -16,6 +16,7 @@ from veltrix.lab.cluster.processes import find, process_tree
 
 NAMES = ("a.internal", "b.internal", "c.internal")
 PROVIDERS = ("mail.example.org", "s3.example.org")
+"""Host names of external services. Inside the containers they resolve to the test host."""
 SSH = """#!/bin/sh
 init=$(cat "{directory}/${{1#root@}}/pid"); shift
 exec nsenter --all --root --wd --target "$init" env -i HOME=/root LANG=C.UTF-8 \\
@@ -55,6 +56,7 @@ class Machines:
         """Start machines with nothing but the image on their disks."""
         for name in names:
             root = self._new_disk(name)
+            # Reconnect the host, in case `destroy` disconnected it.
             self.network.heal(self.hosts[name].name)
             options = ["--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe", "--boot"]
             machine = f"--machine={name[0]}-{self.network.plan.identity}"

@@ -60,6 +60,7 @@ class CommandGateway:
         """Decide records in one batch and commit it."""
         changes = await self.prepare(*values)
         await self.ledger.commit(changes)
+        # Trim the cached state between batches, as the processing service does.
         forget_touched(self.state, limits.EVENTS_CACHED)
         return changes
 
@@ -84,6 +85,7 @@ class CommandGateway:
 
     def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
         """Return a `Register` command, for a new person unless one is named."""
+        # `OpenEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(OpenEvent(), event)
         body = Register(
             person or f"person-{self.asked}", dummy_payload(envelope.id), categories or ("std",), 1

@@ -37,6 +37,7 @@ def result(
     claimed: Claimed, status: NoticeStatus, at_ms: int = 500, next_ms: int | None = None, outcome: str = ""
 ) -> Result:
     """Return the result of an attempt to deliver a claimed notice."""
+    # `fence` is the claim's fencing token, by which the store recognizes an outdated result.
     return Result(
         claimed.notice.id,
         claimed.fence,

@@ -45,6 +45,7 @@ def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str 
 def result(claimed: Claimed, status: NoticeStatus, next_ms: int | None = None, detail: str = "") -> Result:
     """Return the result of a delivery attempt that leaves the notice in `status`."""
     outcome = OUTCOMES.get(status, Sent.REFUSED)
+    # `fence` is the claim's fencing token, by which the store recognizes an outdated result.
     return Result(
         claimed.notice.id, claimed.fence, status, detail, at_ms=500, next_ms=next_ms, outcome=outcome
     )

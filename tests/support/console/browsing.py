@@ -100,6 +100,7 @@ async def signed_in(
     await members.save(member)
     browser = Browser(platform.client())
     await browser.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+    # The link only shows a form. Submitting the form signs the member in.
     await browser.send({})
     assert browser.page.url.path.endswith("/console")
     return browser

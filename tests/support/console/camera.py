@@ -13,6 +13,8 @@ def write_video(path, pictures, frames):
     with path.open("wb") as file:
         file.write(f"YUV4MPEG2 W{width} H{height} F10:1 Ip A1:1 C420jpeg\n".encode())
         for picture in pictures:
+            # Centre the picture on a grey background.
             frame = Image.new("L", SIZE, 90)
             frame.paste(picture.resize((300, 300)), (170, 90))
+            # The two chroma planes follow the brightness plane. 128 means no colour.
             file.write((b"FRAME\n" + frame.tobytes() + bytes([128]) * (width * height // 2)) * frames)

@@ -13,6 +13,7 @@ async def sign_in_phone(platform, browser, event, name="Tom", **link):
     phone = Browser(platform.client())
     await phone.open(created["url"][created["url"].index("/door/") :])
     text = await phone.send({"name": name})
+    # The page embeds a CSRF token, which its script sends in the `x-door` header.
     door = json.loads(unescape(re.search(r'data-door="([^"]*)"', text).group(1)))
     phone.client.headers["x-door"] = door["csrf"]
     return phone.client, created

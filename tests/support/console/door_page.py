@@ -15,6 +15,7 @@ RESULT = """(() => {
   const result = document.querySelector('[data-part="result"]');
   return result.hidden ? null : [result.className, result.innerText];
 })()"""
+"""A script that returns the CSS classes and text of the scan result, or null if none is shown."""
 
 
 async def wait_on_page(tab, condition):

@@ -29,6 +29,7 @@ class Provider:
         self.email = "ada@example.org"
         self.claims: dict[str, object] = {}
         self.key = RSAKey.generate_key(2048, {"kid": "one"})
+        # Tokens are signed with `key`. Replace only `key` to make their signatures invalid.
         self.published = self.key
         self.extra_keys: list[dict[str, str]] = []
         self.secret = SECRET

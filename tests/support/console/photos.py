@@ -34,9 +34,11 @@ def photo(seed: int, text: str) -> Photo:
     rnd = random.Random(seed)
     code = segno.make(text, error=rnd.choice("LMQH"), boost_error=False, micro=False)
     paper = render_code(code)
+    # A module is one square of a QR code.
     modules = paper.width / MODULE_PIXELS
     if rnd.random() < 0.15:
         paper = ImageChops.invert(paper)
+    # `side` is the code's width in the photo, in pixels. `tilt` is in radians.
     side, tilt = rnd.uniform(max(120, modules * 3), 420), rnd.uniform(0, 0.6)
     coefficients = _perspective(paper.width, side, tilt, rnd)
     mask = Image.new("L", paper.size, 255).transform(SIZE, Image.Transform.PERSPECTIVE, coefficients)
@@ -85,6 +87,7 @@ def _perspective(width: int, side: float, tilt: float, rnd: random.Random) -> tu
     (a, d, g), (b, e, h), (c, f, i) = (
         (FOCAL_LENGTH * u + x * w, FOCAL_LENGTH * v + y * w, w) for u, v, w in (x_axis, y_axis, origin)
     )
+    # Pillow maps output pixels to input pixels, so it needs the inverse matrix, scaled to end in 1.
     inverse = (
         e * i - f * h, c * h - b * i, b * f - c * e,
         f * g - d * i, a * i - c * g, c * d - a * f,

@@ -28,6 +28,7 @@ class Books:
         self.facts = [
             NumberedFact(partition=0, seq=0, offset=-1, command="", log_time_ms=0, trace="", fact=adopted)
         ]
+        # The amount of each payment, keyed by the log offset of its command.
         self.recorded: dict[int, int] = {}
         terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14))
         spec = event_spec(categories=(make_ticket_type("std", price_minor=100),), payment=terms)

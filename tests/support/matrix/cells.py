@@ -29,6 +29,7 @@ FIXED_COMBINATIONS = (
     ("extra", "bank transfer"),
     ("tables", "group ticket"),
 )
+"""Feature combinations that run with every main interlude, and with every interlude in a full run."""
 DRAW_DELAY = timedelta(minutes=20)
 """The time between the interlude and the closing of a draw."""
 _WAYS_WITH_ALL_FEATURES = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
@@ -95,4 +96,5 @@ def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell
 
 
 def _combination(random: Random) -> tuple[str, ...]:
+    """Return a random combination with at most one feature from each group."""
     return tuple(random.choice(list(group)) for group in FEATURE_GROUPS if random.random() < 0.5)

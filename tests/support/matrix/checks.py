@@ -33,6 +33,7 @@ def active_items_of(*orders: Json) -> list[Json]:
 
 
 def tickets_of(order: Json) -> list[Json]:
+    """Return the active tickets, without add-ons and without the additional admissions of a group ticket."""
     return [seat for seat in active_items_of(order) if "addon_to" not in seat and "part_of" not in seat]
 
 
@@ -42,6 +43,7 @@ def amount(name: str, *orders: Json) -> int:
 
 
 def _names(seats: list[Json]) -> list[str]:
+    """Return a sorted list with the ticket type and time slot of each item."""
     return sorted(" ".join(select(seat, "category", "slot").values()) for seat in seats)
 
 
@@ -66,6 +68,7 @@ def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: lis
 async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
     wanted = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
     admitting = [ticket.seat for ticket in outcome.tickets if ticket.seat["category"] != DONATION]
+    # A group ticket admits `sale.admits` people, each of whom has an item in the order.
     expect("places", _names(active_items_of(order)), _names(wanted + admitting * (shop.sale.admits - 1)))
     expect("the total", amount("total", order), outcome.total_minor)
     if "hall" in shop.sale.event:
@@ -134,20 +137,29 @@ def check_mailed_amounts(orders: list[Json], mails: list[Mail]) -> None:
 def check_mailed_times(shop: Shop, outcome: Outcome, mails: list[Mail]) -> datetime | None:
     """Check the times in the latest mail, and return the next start time of the last ticket."""
     text = mails[-1].text
+    # Collect (day, hour, minute) from the text and the calendar entry. All events are in April 2031.
     times = re.findall(r"(\d+) Apr\w*(?: 2031)?, (\d\d):(\d\d) to \d", text) + re.findall(
         r"DTSTART:203104(..)T(..)(..)", text
     )
     for hour, minute, days in re.findall(r"(\d\d):(\d\d) to \S+\s+April: ([\d, ]+)", text):
         times += [(day, hour, minute) for day in days.split(",")]
-    mailed = {datetime(2031, 4, *map(int, time), tzinfo=UTC) for time in times}
-    valid = {start for ticket in outcome.tickets for start in ticket.starts}
-    valid |= {DAYS[FIRST_DAY] + SLOT_DELAY for ticket in outcome.tickets if "timed_addons" in ticket.seat}
+    mailed_starts = {datetime(2031, 4, *map(int, time), tzinfo=UTC) for time in times}
+    valid_starts = {start for ticket in outcome.tickets for start in ticket.starts}
+    valid_starts |= {
+        DAYS[FIRST_DAY] + SLOT_DELAY for ticket in outcome.tickets if "timed_addons" in ticket.seat
+    }
     if shop.cell.way in (Way.SEVERAL_DATES, *DATE_CHANGES):
-        valid |= {start + (DAYS[SECOND_DAY] - DAYS[FIRST_DAY]) for start in valid}
-    expect("other times in the mail", sorted(map(str, mailed - valid)), [])
-    coming = [start for start in outcome.tickets[-1].starts if start + DAY_LENGTH > shop.cell.interlude.until]
-    expect("times that the mail omits", [str(start) for start in coming[:1] if start not in mailed], [])
-    return min(coming, default=None)
+        valid_starts |= {start + (DAYS[SECOND_DAY] - DAYS[FIRST_DAY]) for start in valid_starts}
+    expect("other times in the mail", sorted(map(str, mailed_starts - valid_starts)), [])
+    upcoming_starts = [
+        start for start in outcome.tickets[-1].starts if start + DAY_LENGTH > shop.cell.interlude.until
+    ]
+    expect(
+        "times that the mail omits",
+        [str(start) for start in upcoming_starts[:1] if start not in mailed_starts],
+        [],
+    )
+    return min(upcoming_starts, default=None)
 
 
 async def check_invoice(shop: Shop, orders: list[Json], *, was_requested: bool) -> None:

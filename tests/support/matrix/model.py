@@ -58,6 +58,9 @@ class Model:
 
     @property
     def is_excluded(self) -> bool:
+        """Whether the way is incompatible with a feature or the interlude, so that the setup must be
+        refused.
+        """
         names = (*self._cell.features, self._cell.interlude_name)
         return any(Excludes(name) in self._differences for name in names)
 
@@ -95,6 +98,7 @@ class Model:
 
     @property
     def _needs_next_step(self) -> bool:
+        """Whether the order needs capacity from the next price tier, because the current tier is sold out."""
         return self._sale.is_step_sold_out and self._cell.way not in WAYS_KEEPING_SEATS
 
     def _is_refused(self, seats: list[Json]) -> bool:
@@ -122,6 +126,7 @@ class Model:
             and self._cell.way not in (Way.INVITATION, Way.COMPANION),
             Policy.REQUIRED_ANSWER: any(self._missing_answers(seat) - {FILE_QUESTION} for seat in seats),
         }
+        # A policy that is listed among the way's differences does not apply to that way.
         return any(violated[policy] for policy in violated.keys() - self._differences)
 
     def _usable_part(self, seat: Json) -> Json | None:
@@ -164,14 +169,16 @@ class Model:
     # Prices
 
     def _ticket(self, seat: Json) -> Ticket:
-        offered = self._cell.before.categories[seat["category"]]
+        original_type = self._cell.before.categories[seat["category"]]
         keeps_price = Rule.KEEPS_LIST_PRICE in self._differences
-        step = (
+        type_key = (
             NEXT_PRICE_STEP_TYPE
             if self._needs_next_step and seat["category"] == TESTED_TYPE
             else seat["category"]
         )
-        price = seat.get("price_minor", _price(offered if keeps_price else self._sale.categories[step]))
+        price = seat.get(
+            "price_minor", _price(original_type if keeps_price else self._sale.categories[type_key])
+        )
         price = 0 if Rule.PREPAID in self._differences else int(price * self._share(seat))
         starts = [
             DAYS[day] + SLOT_DELAY * ("slot" in seat)
@@ -179,7 +186,7 @@ class Model:
             if not self._is_cancelled(day)
         ]
         return Ticket(
-            seat | {"category": step},
+            seat | {"category": type_key},
             price,
             tuple(starts),
             self._uses_code(seat),
@@ -208,9 +215,13 @@ class Model:
         return Fraction(len(charged or days), len(days))
 
     def _is_stated(self, seat: Json) -> bool:
+        """Return whether the request sets the ticket's price explicitly, and the way accepts such a price."""
         return Rule.STATED_PRICE in self._differences and "price_minor" in seat
 
     def _is_freely_priced(self, seat: Json) -> bool:
+        """Return whether the request chooses the price: an explicit price, a donation, or pay what you
+        want.
+        """
         return (
             self._is_stated(seat)
             or seat["category"] == DONATION

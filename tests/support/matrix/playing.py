@@ -66,13 +66,14 @@ async def _play(shop: Shop) -> Timeline:
             return
         raise
     expect("declared to be refused at set-up", model.is_excluded, False)
+    # The script is a generator: its first part runs before the interlude, and the rest afterwards.
     await anext(script)
     yield BEFORE_EVENT - PAUSE  # unpaid reservations expire
     yield cell.interlude.until
     await shop.play_interlude()
     yield cell.interlude.until + PAUSE
-    outcome, earlier_mails = model.outcome(), len(await shop.mails())
-    before = [] if outcome else await shop.orders()
+    outcome, earlier_mail_count = model.outcome(), len(await shop.mails())
+    orders_before = [] if outcome else await shop.orders()
     try:
         await anext(script, None)
     except RefusedError:
@@ -81,10 +82,10 @@ async def _play(shop: Shop) -> Timeline:
     yield cell.interlude.until + DRAW_DELAY + PAUSE
     mails, orders = await shop.mails(), await shop.orders()
     if outcome is None:
-        checks.check_refusal(shop, before, orders, mails)
+        checks.check_refusal(shop, orders_before, orders, mails)
         return
     async for moment in _use_tickets(
-        shop, list(filter(checks.active_items_of, orders)), mails[earlier_mails:], outcome
+        shop, list(filter(checks.active_items_of, orders)), mails[earlier_mail_count:], outcome
     ):
         yield moment
 
@@ -102,6 +103,7 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
     for order in orders:
         if checks.amount("due", order) > 0:
             await shop.record_payment(order)
+    # The buyer accesses the order with the secret token from the mailed link.
     own_path = "/v1/registrations/" + await shop.mailed(r"/r/(r1\w+)")
     if outcome.total_minor:
         was_requested = "invoice" in shop.sale.order and Lacks("invoice") not in differences_of(way)

@@ -23,6 +23,7 @@ async def order_party(player: Player, choose: Chooser):
     event, name = player.events[0], choose(player.world.unused_names()[:1])
     require(not event.cancelled)
     tickets, method = choose(PARTIES).split(), choose(["online", "transfer", "transfer", "at_door"])
+    # One in three buyers requests an invoice.
     with_invoice, entry_time = choose.chance(3), player.entry_time(choose)
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
@@ -43,6 +44,7 @@ async def order_party(player: Player, choose: Chooser):
     order = response.json["registration"]
     if order["status"] == "unverified":
         await player.settle()
+        # Find the confirmation code in the texts that the buyer has received (`sightings`).
         mails = "".join(seen.text for seen in player.sightings if seen.address in buyer.addresses)
         code = {"mail_code": re.search(r"code=([\w-]+)", mails)[1]}
         await player.act(buyer, f"/v1/registrations/{response.json['link']}/confirm", code)

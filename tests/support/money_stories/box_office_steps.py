@@ -20,8 +20,10 @@ async def sell_at_door(player: Player, choose: Chooser):
     """Sell or reserve tickets, and sometimes undo the sale immediately."""
     require(player.setup.kind in ("event", "series") and len(player.world.purchases) < PURCHASES_MAX)
     name, basket = choose(player.world.unused_names()[:1]), choose(BASKETS)
+    # None reserves the tickets without payment. One in four sales is undone.
     paid_by, is_mistake = choose(["at_door", "terminal", "terminal", None]), choose.chance(4)
     buyer, path = player.world.add_person(name), f"/v1/events/{player.events[0].id}/door-sales"
+    # A basket separates tickets with commas, and appends each ticket's add-ons with "+".
     seats = [
         {"category": key, "addons": [{"category": addon} for addon in addons]}
         for key, *addons in (ticket.split("+") for ticket in basket.split(", "))

@@ -20,6 +20,7 @@ def amount_in(page: str, pattern: str) -> int:
 
 
 def compare(action: str, shown: int, moved: int) -> list[Violation]:
+    """Return a violation if the previewed amount differs from the amount that was actually moved."""
     detail = f"{euros(shown)} was shown, and {euros(moved)} moved"
     return [] if shown == moved else [Violation(Law.PREVIEWS, f"{action} differs from its preview", detail)]
 
@@ -33,6 +34,7 @@ async def _released(player: Player, *payers: Person) -> int:
     """Return the amount that became owed or was refunded since the last snapshot."""
     before = _retained(player, *payers)
     for purchase in player.world.purchases:
+        # Disable the step `cancel_parking`, which needs a payment that is still intact.
         purchase.parking_payer = None
     await player.observe()
     return before - _retained(player, *payers)
@@ -40,6 +42,7 @@ async def _released(player: Player, *payers: Person) -> int:
 
 async def return_ticket(player: Player, choose: Chooser):
     """Cancel one ticket, either as its holder after reading the dialog or as the organizer."""
+    # The organizer acts in one of four cases.
     actors = player.organizer() if choose.chance(4) else player.holders()
     actor = choose(actor for actor in actors if len(actor.registration.tickets) > 1)
     before, person = player.snapshot.registration(actor.registration.id), actor.person

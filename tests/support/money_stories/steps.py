@@ -51,6 +51,7 @@ class Chooser:
         return labelled[choice]
 
     def chance(self, one_in: int) -> bool:
+        """Return True with a probability of one in `one_in`."""
         return self([True, *[False] * (one_in - 1)])
 
 

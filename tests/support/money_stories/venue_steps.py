@@ -11,6 +11,7 @@ from tests.support.money_stories.ticket_steps import PURCHASES_MAX
 
 
 def _holder_and_ticket(player: Player, choose: Chooser) -> tuple[Actor, Json]:
+    # The organizer acts in one of four cases.
     actors = player.organizer() if choose.chance(4) else player.holders()
     actor = choose(
         actor
@@ -53,6 +54,7 @@ async def cancel_slot(player: Player, choose: Chooser):
     )
     slot = choose(seat["slot"] for seat in registration.seats if "slot" in seat)
     for purchase in player.world.purchases:
+        # Disable the step `cancel_parking`, which needs a payment that is still intact.
         purchase.parking_payer = None
     player.narrate(f"The organizer cancels {slot} at {registration.event}.")
     await player.act(None, f"/v1/events/{registration.event.id}/slots/cancel", {"slots": [slot]})

@@ -35,6 +35,7 @@ async def replay(report):
 
     async def send(method, url, _headers, _body):
         queue = responses[f"{method} {url.partition('?')[0]}"]
+        # Repeat the last recorded response for any further requests.
         return queue.popleft() if len(queue) > 1 else queue[0]
 
     provider = {"stripe": Stripe, "mollie": Mollie}[report["provider"]]("")
@@ -44,12 +45,14 @@ async def replay(report):
     account = StoredProviderAccount(
         report["provider"], "test_1" if report["test"] else "live_1", "whsec_1", methods, test=report["test"]
     )
+    # Mollie's balances need a second token. Set one only if the recorded check read them.
     account.books_secret = "access_1" if "GET /v2/balances/primary" in responses else ""
     check = make_check(report["id"], report["currency"], report["notice_url"])
     check.started_ms = round(datetime.fromisoformat(report["started_at"]).timestamp() * 1000)
     check.webhooks = {f"{check.id}-refunded"} if states.get("test_webhook") == "passed" else set()
     run = CheckRun(provider, account, check, check.started_ms)
     await run.start()
+    # Advance until the check has made as many requests as were recorded.
     for _ in report["transcript"]:
         if len(check.transcript) < len(report["transcript"]):
             await run.advance()

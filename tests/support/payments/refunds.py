@@ -26,6 +26,7 @@ async def buy_online(platform, provider, event, *order_args):
 async def wait_for_refund(provider, payment, minor):
     """Wait until the provider has refunded this amount."""
 
+    # `pages` are the provider's checkouts, and `opening.id` is the platform's payment id.
     async def is_refunded():
         return (
             sum(page.refunded_minor for page in provider.pages.values() if page.opening.id == payment)

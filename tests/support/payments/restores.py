@@ -108,6 +108,7 @@ class RestoredShop:
             signing_secret=f"whsec_{secret}",
             **settings,
         )
+        # Give each fake its own range of ids, so that they do not collide.
         self.double._numbers = count(1_000 * len(self._doubles))
         self._doubles.append(self.double)
         await self.save_account()
@@ -172,10 +173,14 @@ class RestoredShop:
         await run_steps(
             Stores(*stores, no_published_facts, self.clock), self._session, report, lambda *_: None, steps
         )
+        # A restore may read from the provider, but must not change anything there.
         assert all(request.method == "GET" for request in self.double.asked[earlier_requests:])
         return report
 
     def _session(self, log, queries, vault, replies, progress):
+        """Create the session for the restore steps, on the current platform's stores and the fake
+        provider.
+        """
         base = self.platform.service.base
         externals = Externals(
             ports=replace(base.ports, replies=replies),
@@ -191,10 +196,15 @@ class RestoredShop:
         return session_on(externals, fast_settings(), progress, self._rules_version)
 
     def _copy(self, parts):
+        """Return a deep copy of each named store's attributes.
+
+        The clock and the event loop are not copied.
+        """
         shared = {id(self.clock): self.clock, id(asyncio.get_running_loop()): asyncio.get_running_loop()}
         return {name: deepcopy(vars(getattr(self.platform, name)), dict(shared)) for name in parts}
 
     def _replace_platform(self, state):
+        """Replace the platform with a new one whose stores contain the snapshot `state`."""
         cluster, self.platform = self.platform._cluster, self._new_platform()
         self.platform._cluster = cluster
         for name, attributes in state.items():

@@ -43,6 +43,7 @@ async def begin_bank_refund(platform, registration_id, amount_minor):
         platform.clock.now_ms(),
         "",
     )
+    # Append the command directly to the log, and wait up to 30 seconds for its decision.
     result = await platform.service.base.submitter.gateway.append_and_wait(
         envelope, partition_of(registration.event), 30, ""
     )

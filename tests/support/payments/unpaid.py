@@ -19,6 +19,7 @@ SALE = {
 }
 DEFAULT_CLIENT_IP = "192.0.2.1"
 NO_MAIL = replace(FAST_SETTINGS, mail_leaves=False)
+"""Settings of a server that writes mails to files instead of sending them."""
 
 
 async def post(platform, path, body, address=DEFAULT_CLIENT_IP, **headers):

@@ -27,6 +27,7 @@ from veltrix.processing.loading import load_state
 
 LOG = LogIdentity("log-1", partitions=1, generation=0)
 TERM = Term(epoch=1, revision=1)
+"""The partition owner's fencing token, which every commit carries."""
 Rows = list[tuple[str, tuple[object, ...]]]
 
 
@@ -65,6 +66,7 @@ def random_log(random: Random, length: int) -> list[LogRecord]:
             values.append((random_invalid_record(random, values), partition.now_ms))
             partition.state.next_offset += 1  # an invalid record only advances the offset
         if random.random() < 0.05:
+            # Repeat an earlier command, as a client's retry would.
             envelope = random.choice(partition.log)[0]
             partition.judge(envelope)
             values.append(partition.log[-1])
@@ -72,16 +74,17 @@ def random_log(random: Random, length: int) -> list[LogRecord]:
 
 
 def random_invalid_record(random: Random, values: Sequence[tuple[bytes | Envelope, int]]) -> bytes:
+    """Return a record that is empty, random, truncated, oversized, or of an unknown version or kind."""
     value = random.choice(values)[0]
-    whole = value if isinstance(value, bytes) else encode_command(value)
+    encoded = value if isinstance(value, bytes) else encode_command(value)
     return random.choice(
         [
             b"",
             random.randbytes(20),
-            whole[:-10],
-            whole.replace(b'"v":1', b'"v":2'),
-            whole.replace(b'"kind":"', b'"kind":"un'),
-            whole.ljust(limits.RECORD_MAX_BYTES + 1),
+            encoded[:-10],
+            encoded.replace(b'"v":1', b'"v":2'),
+            encoded.replace(b'"kind":"', b'"kind":"un'),
+            encoded.ljust(limits.RECORD_MAX_BYTES + 1),
         ]
     )
 
@@ -100,7 +103,10 @@ class Replay:
     """Decides a log into a ledger in memory, batch by batch."""
 
     def __init__(self, quarantined: Mapping[int, str] | None = None, partition: int = 0) -> None:
-        """`quarantined` holds the offsets of records that are set aside instead of being decided."""
+        """Start with an empty ledger.
+
+        Records at the offsets in `quarantined` are set aside without being decided.
+        """
         self.ledger = MemoryLedger()
         self.quarantined = quarantined or {}
         self.state = PartitionState(partition)
@@ -121,6 +127,7 @@ class Replay:
             await load_state(self.state, entries, self.ledger)
             outcome = decide_batch(self.state, entries, TERM, self.quarantined)
             await self.ledger.commit(outcome.changes)
+            # Trim the cached state between batches, as the processor does.
             forget_touched(self.state, self.events_cached)
             self.continuations += outcome.continuations
             outcomes.append(outcome)

@@ -8,6 +8,7 @@ from veltrix.domain.orders.registration import RegistrationStatus
 
 async def decide(harness: ProcessingHarness, upto: int) -> None:
     """Decide the log up to an offset."""
+    # Use a separate lock name for each offset, because earlier calls never release their locks.
     processor = await harness.processor(f"partition/{upto}")
     await harness.run_until_decided(processor, upto)
 

@@ -12,6 +12,7 @@ from veltrix.schemas.personal_data import decrypt_payloads
 async def decryptable_data(platform: Platform, event: str) -> str:
     """Return all personal data in the log that can still be decrypted, as text."""
     commands = [decode_command(record.value) for record in await platform.log.read(0, 0, 10_000, 0)]
+    # `box` is the encrypted personal data of a command or of a guest.
     payloads = [item.box for item in commands]
     for item in commands:
         payloads += [guest.box for guest in getattr(item.body, "guests", None) or () if guest is not None]

@@ -50,6 +50,7 @@ class Sale:
             if url := (await _post(client, f"/v1/registrations/{order['link']}/online-payments", {}))["url"]:
                 self.paid[order["registration"]["id"]] = checkout = url.rpartition("/")[2]
                 assert self.provider.pay(checkout)
+                # Return from the provider's checkout, as the buyer's browser would.
                 await client.request("GET", f"/r/{order['link']}/paid")
                 return
             await asyncio.sleep(0.1)
@@ -93,18 +94,19 @@ class Sale:
         down_s = time.time() - killed_s
 
         restored = {row["id"]: row["status"] for row in await machine.export(self.key, self.event)}
-        lost = [at_s for order, at_s in self.acknowledged.items() if order not in restored]
+        lost_order_times = [at_s for order, at_s in self.acknowledged.items() if order not in restored]
+        # The fake Stripe derives a payment's id from the id of its checkout.
         lost_payments = {
             f"pi_{page}" for order, page in self.paid.items() if restored.get(order) != "confirmed"
         }
-        items = [item for item in report["open_items"] if item["kind"] == "unknown_payment"]
-        assert {item["details"]["provider_id"] for item in items} == lost_payments, report
+        unknown_payments = [item for item in report["open_items"] if item["kind"] == "unknown_payment"]
+        assert {item["details"]["provider_id"] for item in unknown_payments} == lost_payments, report
         assert status == ("closed" if lost_payments else "open"), report
         assert report["audit"] == "PASS"
         code, out = await machine.run("audit")
         assert code == 0, out
-        lost_s = killed_s - min([killed_s, *lost])
-        return Outcome(orders, len(lost), lost_s, len(self.paid), len(lost_payments), down_s)
+        lost_s = killed_s - min([killed_s, *lost_order_times])
+        return Outcome(orders, len(lost_order_times), lost_s, len(self.paid), len(lost_payments), down_s)
 
 
 @asynccontextmanager

@@ -84,6 +84,7 @@ async def running_machine(directory: Path, settings: dict[str, str]) -> AsyncIte
     machine = Machine(directory / "data")
     machine.settings = settings
     if "VELTRIX_REPLICA_URL" in settings:
+        # A replicating server refuses to start until its master key has been exported.
         machine.saved_key.write_text((await follow_advice(machine, "--no-verify"))[1])
     await machine.start()
     try:

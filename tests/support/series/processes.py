@@ -22,8 +22,10 @@ from veltrix.server.service import RegistrationService
 
 PARTITIONS = 4
 WRITES = frozenset({"append", "add", "change"})
+"""The names of the store methods that count as writes."""
 DELAYS_S = (0.001, 0.001, 0.002, 0.005, 0.03)
 IN_REQUEST = ContextVar("IN_REQUEST", default=False)
+"""True while handling an HTTP request, and False in background workers."""
 
 
 class Process:
@@ -48,6 +50,7 @@ class Process:
         self._client = httpx.AsyncClient(
             transport=httpx.ASGITransport(self.service.app), base_url="http://house"
         )
+        # Helpers that call `platform.public.post()` can then take a process in place of a platform.
         self.public = self
         self.killed = simulation.loop.create_future()
 
@@ -59,6 +62,7 @@ class Process:
             self.writes_left -= 1
             if self.writes_left == 0:
                 self.kill()
+                # Block forever: the write took effect, but the caller never gets its result.
                 await asyncio.Future()
         await asyncio.sleep(simulation.random.choice(DELAYS_S))
         return result
@@ -100,6 +104,7 @@ class Simulation:
     """The shared stores, with a main process that has no delays and finishes the others' abandoned work."""
 
     def __init__(self, loop, seed, rules_version):
+        # `switchboard` is the shared registry through which replies reach each process.
         self.loop, self.random, self.switchboard = loop, Random(seed), {}
         self.provider, clock = SimulatedProvider(), VirtualClock(loop)
         self.platform = Platform(

@@ -22,15 +22,15 @@ def random_rule(rng, first):
         return ",".join(map(str, rng.sample(list(values), rng.choice([1, 1, 2, 3]))))
 
     weekdays = rng.choice([some(DAYS), some(DAYS), "MO,TU,WE,TH,FR", "SU,SA", ",".join(DAYS)])
-    positions, numbers = (1, 2, 3, 4, 5, -1, -2, -3), (1, 2, 15, 18, 29, 30, 31, -1)
+    positions, month_days = (1, 2, 3, 4, 5, -1, -2, -3), (1, 2, 15, 18, 29, 30, 31, -1)
     in_month = rng.choice(
         [
             "",
             f";BYDAY={weekdays}",
             f";BYDAY={some(f'{position}{day}' for position in positions for day in DAYS[:2])}",
             f";BYDAY={weekdays};BYSETPOS={rng.choice(positions)}",
-            f";BYMONTHDAY={some(numbers)}",
-            f";BYMONTHDAY={some(numbers)};BYDAY={weekdays}",
+            f";BYMONTHDAY={some(month_days)}",
+            f";BYMONTHDAY={some(month_days)};BYDAY={weekdays}",
             f";BYMONTHDAY={rng.choice(['28,29', '28,29,30'])};BYSETPOS=-1",
         ]
     )

@@ -32,6 +32,7 @@ async def wait_for_series(platform, series):
         while True:
             state = (await platform.organizer.get(f"/v1/series/{series}")).json()
             jobs = (await platform.organizer.get("/v1/jobs")).json()["items"]
+            # `unmade` reports the dates that have no event yet.
             if not state["unmade"] and all(job["ended_at"] for job in jobs):
                 return state
             await asyncio.sleep(POLL_S)

@@ -53,6 +53,7 @@ SKIPPED_OPERATIONS = {
 
 
 def names_in(table):
+    """Return the set of operation ids in one of the tables above."""
     return set(" ".join(table.values()).split())
 
 

@@ -31,15 +31,18 @@ CAMP: dict[str, Any] = {
 
 
 def child(name: str = "Mia", email: str | None = None, **answers: Any) -> dict[str, Any]:
+    """Build the request JSON of one child's ticket."""
     answers = {"born": "2021-01-01", "allergies": False} | answers
     return {"category": "child", "attendee": {"name": name, "email": email}, "answers": answers}
 
 
 def family(*seats: dict[str, Any], parent: str = "Ada", **fields: Any) -> dict[str, Any]:
+    """Build the request body with which a parent orders these tickets."""
     return person(parent, **fields) | {"seats": list(seats)}
 
 
 async def upload(platform: Platform, event: str, content: bytes = PDF, name: str = "form.pdf") -> str:
+    """Upload a file, and return the value to submit as the answer to a file question."""
     response = await platform.public.post(
         f"/v1/events/{event}/answer-files", params={"name": name}, content=content
     )

@@ -46,6 +46,7 @@ async def create_confirmed_entry(platform: Platform, event: str, name: str) -> s
 async def pass_time(platform: Platform, event: str, until: str) -> None:
     """Skip an hour, and wait until the field named by `until` is set on the cached event's draw."""
     wall_clock.advance(HOUR_MS)
+    # Submit an arbitrary change, so that a command for the event is decided at the new time.
     response = await platform.organizer.patch(
         f"/v1/events/{event}", json={"description": new_idempotency_key()}
     )

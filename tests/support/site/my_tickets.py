@@ -11,6 +11,7 @@ async def wait_for_ticket_mails(platform):
     for endpoint in platform.service.app.paths.endpoints:
         for operation in endpoint.operations.values():
             if operation.name == "sendMyTickets":
+                # The handler is a bound method of the object that keeps the background tasks.
                 for task in [*inspect.unwrap(operation.handler).__self__._tasks]:
                     await task
 

@@ -28,7 +28,7 @@ class Outline(HTMLParser):
         ):
             return  # for search engines: browsers neither load nor run it
         if attributes.get("rel") == "icon" and attributes["href"].startswith("data:"):
-            return  # it refers to nothing
+            return  # an inline icon causes no request
         self.addresses += [attributes[name] for name in ("href", "src", "action") if attributes.get(name)]
         if attributes.get("id"):
             self.ids.append(attributes["id"])

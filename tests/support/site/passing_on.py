@@ -135,6 +135,7 @@ def link_in(mail):
 
 @asynccontextmanager
 async def transfer_harness(**changes):
+    # Command processing is started below, after the notification service.
     async with running_platform(deciding=False) as platform:
         mailbox = MemoryMailbox()
         service = NotificationService(

@@ -63,10 +63,12 @@ def availability_notes(page: str) -> list[str]:
 
 
 def total(page: str) -> str:
+    """Return the total price that a checkout page shows."""
     return str(re.findall(r'id="total"[^>]*>(.*?)<', page)[0])
 
 
 def order_button(page: str) -> str:
+    """Return the label of the order button, or an empty string if the page has none."""
     return "".join(re.findall(r'id="order"[^>]*>(.*?)<', page))
 
 

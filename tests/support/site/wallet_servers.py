@@ -45,9 +45,11 @@ class FakeApplePush(asyncio.Protocol):
         self._transport.write(self._connection.data_to_send())
 
     def _respond(self, stream: int, headers: dict[str, str], body: bytes) -> None:
-        phone = headers[":path"].removeprefix("/3/device/")
-        self._pushes.append((phone, headers["apns-topic"], body))
-        status, reason = ("410", b'{"reason": "Unregistered"}') if phone in self._gone else ("200", b"")
+        device_token = headers[":path"].removeprefix("/3/device/")
+        self._pushes.append((device_token, headers["apns-topic"], body))
+        status, reason = (
+            ("410", b'{"reason": "Unregistered"}') if device_token in self._gone else ("200", b"")
+        )
         self._connection.send_headers(stream, [(":status", status)], end_stream=not reason)
         if reason:
             self._connection.send_data(stream, reason, end_stream=True)

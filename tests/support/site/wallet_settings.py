@@ -46,6 +46,7 @@ def wallet_files(folder):
     issuer, authority = certificate(
         {NameOID.COMMON_NAME: "Authority"}, authority_key, None, authority_key, authority=True
     )
+    # Apple's certificates carry the pass type id and the team id in these two attributes.
     names = {NameOID.USER_ID: "pass.org.example", NameOID.ORGANIZATIONAL_UNIT_NAME: "TEAM123456"}
     _, leaf = certificate(names, key, issuer, authority_key, authority=False)
     account = {"client_email": "passes@example.org", "private_key": private.decode()}
