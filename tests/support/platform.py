@@ -314,7 +314,10 @@ class Platform:
 async def running_platform(
     settings: Settings = FAST_SETTINGS, *, deciding: bool = True, **changes: Any
 ) -> AsyncIterator[Platform]:
-    """Run a platform whose `organizer` client has an admin API key."""
+    """Run a platform whose `organizer` client has an admin API key.
+
+    With `deciding=False`, commands stay pending until the test calls `start_processing`.
+    """
     platform = Platform(settings, **changes)
     if deciding:
         await platform.start_processing()

@@ -15,9 +15,9 @@ from tests.support.e2e.running import START_TIMEOUT_S, ServerProcess
 
 
 class SharedPlatform(ServerProcess):
-    """A platform that other tests use too: `key` makes an organizer for each test, and nobody stops it.
+    """A server that tests share and must not stop. Each test gets its own organizer by calling `key`.
 
-    It reads the process's output in a thread, because each test has an event loop of its own.
+    The process's output is read in a thread, because each test has an event loop of its own.
     """
 
     def __init__(self, directory: Path) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 from tests.support.platform import person
 
 HALL = "= Stalls\n[main]\nA-C: 1-8"
+"""The seating plan: the section "Stalls" has rows A to C with seats 1 to 8, in the capacity pool `main`."""
 THEATRE: dict[str, Any] = {"hall": HALL, "choose_spots": True}
 
 

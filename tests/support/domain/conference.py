@@ -73,12 +73,14 @@ def addons(registration: Registration) -> dict[str, AddOnStatus]:
 
 def with_workshop(partition: Partition, event: str, *keys: str, **options: Any) -> Registration:
     """Register with the given add-ons, by default the Rust workshop."""
+    # All add-ons belong to the first ticket (index 0).
     chosen = tuple((0, key) for key in keys or ("rust",))
     return registration_after(partition.register(event, "std", addons=chosen, **options))
 
 
 def submit_as_buyer(partition: Partition, registration: Registration, body: commands.Command) -> Judgement:
     """Decide a command that the contact sends with the registration's link."""
+    # A link carries the holder version, a counter that rises with each ticket transfer.
     holder = partition.registration(registration.id).holder
     return partition.submit(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
 

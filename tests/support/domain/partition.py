@@ -156,6 +156,7 @@ class Partition:
 
         `addons` are pairs of a ticket index and an add-on key. `guests` names the attendee of each ticket.
         """
+        # `CreateEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **options)
         person = person or f"person-{self.asked}"
         box = dummy_payload(envelope.id, form_version)
@@ -176,6 +177,7 @@ class Partition:
         """Register, and return the registration's id; it must not be refused."""
         judgement = self.register(event, *categories, **options)
         assert judgement.decision.refusal is None, judgement.decision.detail
+        # The subject of an accepted `Register` command is the id of the new registration.
         return judgement.decision.subject
 
     def advance_time(self, seconds: float) -> None:

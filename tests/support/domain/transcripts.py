@@ -30,6 +30,7 @@ from veltrix.domain.outcomes import Outcome
 
 SEPARATOR = "----"
 SWITCHES = {"one_per_email"}
+"""Settings that a transcript can enable by name alone, without `=yes`."""
 
 
 def run_transcript(path: Path) -> str:
@@ -130,7 +131,7 @@ class TranscriptRunner:
             return commands.ErasePerson(name)
         assert registration is not None, f"nobody is called {name!r}"
         seat = int(settings["seat"]) if "seat" in settings else None
-        box = dummy_payload("cmd_" + "0" * 32)
+        payload = dummy_payload("cmd_" + "0" * 32)
         if verb in ("check-in", "undo"):
             assert seat is not None
             holder = next((ticket.holder for ticket in registration.seats if ticket.number == seat), 1)
@@ -146,7 +147,7 @@ class TranscriptRunner:
                 registration.id, int(settings.get("hold", registration.hold_number))
             ),
             "move": commands.Move(registration.id, seat or 0, settings.get("to", "")),
-            "transfer": commands.Transfer(registration.id, settings.get("to", ""), box, seat),
+            "transfer": commands.Transfer(registration.id, settings.get("to", ""), payload, seat),
         }
         return bodies[verb]
 
@@ -188,7 +189,7 @@ class TranscriptRunner:
         return line
 
     def _describe_registration(self, registration: Registration) -> str:
-        seats = []
+        ticket_labels = []
         for ticket in registration.seats:
             price = f"{ticket.price_minor / 100:.2f} {ticket.currency}"
             label = f"{ticket.number} {ticket.category} {price}"
@@ -196,13 +197,13 @@ class TranscriptRunner:
                 label += f" (holder {ticket.holder})"
             if ticket.checked_in_ms is not None:
                 label += f" (in since {self._clock(ticket.checked_in_ms)})"
-            seats.append(label if ticket.active else f"{ticket.number} given back")
+            ticket_labels.append(label if ticket.active else f"{ticket.number} given back")
         line = f"{self._name(registration.id)}: {registration.status}"
         if registration.hold_deadline_ms is not None:
             line += f" until {self._clock(registration.hold_deadline_ms)} (hold {registration.hold_number})"
         if registration.external_ref is not None:
             line += f" by {registration.external_ref}"
-        return f"{line}, {', '.join(seats)}"
+        return f"{line}, {', '.join(ticket_labels)}"
 
     def _describe_pools(self) -> list[str]:
         state = self.partition.state_of(self.event)

@@ -71,6 +71,7 @@ class Buyer:
                 await asyncio.sleep(0.1)  # as clients do after a 503
             except httpx.HTTPError:
                 await self.restart_server()
+                # Queue the delivered webhooks again: the killed server may not have acted on them.
                 self.double.notices[:0], self.sent = self.sent, []
 
     async def buy(self, event, number):
@@ -81,6 +82,7 @@ class Buyer:
         assert self.double.pay(payment["url"].rpartition("/")[2])
         await self.until(path, lambda result: result["registration"]["status"] == "confirmed")
         body = {"payment": payment["id"], "amount_minor": REFUND_MINOR}
+        # Adding 1,000 gives the refund a different idempotency key from the order.
         await self.request("POST", f"{path}/refunds", body, 1_000 + number)
         await self.until(path, lambda result: result["registration"]["payment"]["paid_minor"] == 1_500)
 

@@ -27,6 +27,7 @@ async def create_course(platform: ServerProcess, key: str) -> Course:
     async with platform.organizer(key) as client, platform.public() as http:
         rule = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3", "changeable_until": 24}
         series = _checked_json(await client.post("/v1/series", json=rule))["id"]
+        # `unmade` counts the dates whose events the server has not created yet.
         while _checked_json(await client.get(f"/v1/series/{series}"))["unmade"]:  # noqa: ASYNC110 - another process
             await asyncio.sleep(0.1)
         dates = _checked_json(await client.get(f"/v1/series/{series}/dates"))["items"]

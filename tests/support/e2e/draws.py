@@ -24,6 +24,7 @@ SEATS = 12
 ENTRY_PERIOD_S = 20
 EVENT_CHANGES = {"pools": [{"key": "main", "capacity": SEATS}], "draw": {"closes_at": "2031-01-01T00:00:00Z"}}
 SHORT_LEASES = {"VELTRIX_NOTIFICATION_LEASE": "3s", "VELTRIX_SMTP_TIMEOUT": "2s"}
+"""Settings under which mails that a killed process had claimed are retried within seconds."""
 
 
 def kill_during_draw_environment(file: Path) -> dict[str, str]:
@@ -84,6 +85,7 @@ class Entrants:
                 registration["waitlist_ahead"],
                 registration["version"],
             )
+        # Rebuild the published list of entries, from which the order of the draw is computed.
         file = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
             sorted(f"{entry_id(id_)} 1\n" for id_ in emails)
         )

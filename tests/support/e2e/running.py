@@ -154,6 +154,7 @@ class ServerProcess:
         """
         counts: set[str] = set()
         async with self.public() as http, asyncio.timeout(START_TIMEOUT_S):
+            # Three values: the initial count, a round that may have begun earlier, and a full new round.
             while len(counts) < 3:
                 page = (await http.get("/metrics")).text
                 counts.update(re.findall(r"^veltrix_invariant_check_seconds_count (.+)", page, re.MULTILINE))

@@ -27,14 +27,14 @@ def unsynced_acknowledgements(lines: Iterable[str], file: Path, acknowledgement:
     """
     seen = unsynced = 0
     dirty = False
-    began: dict[str, str] = {}
-    syncing: dict[str, bool] = {}
+    unfinished_calls: dict[str, str] = {}
+    sync_covers_writes: dict[str, bool] = {}
     for line in lines:
         resumed = _RESUMED.match(line)
         if resumed is not None:
             pid = resumed["pid"]
-            if began.pop(pid, "") in ("fsync", "fdatasync") and line.rstrip().endswith("= 0"):
-                dirty = dirty and not syncing.pop(pid, False)
+            if unfinished_calls.pop(pid, "") in ("fsync", "fdatasync") and line.rstrip().endswith("= 0"):
+                dirty = dirty and not sync_covers_writes.pop(pid, False)
             continue
         call = _CALL.match(line)
         if call is None:
@@ -43,10 +43,10 @@ def unsynced_acknowledgements(lines: Iterable[str], file: Path, acknowledgement:
         is_target = f"<{file}>" in rest
         if name == "pwrite64" and is_target:
             dirty = True
-            syncing = dict.fromkeys(syncing, False)  # what is being synced is older than this
+            sync_covers_writes = dict.fromkeys(sync_covers_writes, False)  # running syncs miss this write
         elif name in ("fsync", "fdatasync") and is_target:
             if rest.rstrip().endswith("<unfinished ...>"):
-                began[pid], syncing[pid] = name, True
+                unfinished_calls[pid], sync_covers_writes[pid] = name, True
             elif rest.rstrip().endswith("= 0"):
                 dirty = False
         elif acknowledgement in rest:

@@ -7,7 +7,7 @@ from tests.support.series.priced_dates import PRICED
 
 
 async def invoices(platform, ref):
-    """Return whether it is a credit note, and the total, for each invoice of a registration (link or id)."""
+    """Return (is credit note, total) for each invoice. `ref` is a registration's id or link token."""
     client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.get(f"/v1/registrations/{ref}/invoices")
     assert response.status_code == 200, response.text

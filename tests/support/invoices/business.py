@@ -48,7 +48,10 @@ async def invoicing_platform(details=SELLER, rules_version=NEWEST_RULES, **chang
 
 
 async def request_invoice(platform, ref, buyer=COMPANY, status=200):
-    """Request an invoice, assert the status, and return the response body."""
+    """Request an invoice, assert the status, and return the response body.
+
+    The organizer sends the request if `ref` is a registration id, and the buyer if it is a link token.
+    """
     client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.post(
         f"/v1/registrations/{ref}/invoices",

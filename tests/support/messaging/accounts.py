@@ -58,6 +58,7 @@ class MailAccountHarness:
         return await self.platform.organizer.put("/v1/mail-account", json=self.account | changes)
 
     async def status(self) -> dict[str, Any]:
+        # Drop the cached state, so that the response is current.
         self.platform.service.base.mail_states.invalidate("acme")
         return (await self.platform.organizer.get("/v1/mail-status")).json()
 

@@ -51,6 +51,7 @@ class MessageHarness:
         return response.json()["registration"]["id"]
 
     async def write(self, status: int = 201, **body: Any) -> dict[str, Any]:
+        """Create a message, assert the response's status, and return its JSON."""
         response = await self.platform.organizer.post(self.path, json={"texts": MESSAGE_TEXTS, **body})
         assert response.status_code == status, response.text
         return response.json()

@@ -9,6 +9,7 @@ EVENT = "evt_" + "0" * 32
 REGISTRATION = "reg_" + "1" * 32
 ENDPOINT = "ep_" + "2" * 32
 MS = 1_900_000_000_000
+"""An arbitrary base timestamp in milliseconds. Notice `seq` is created `seq` seconds later."""
 
 
 def make_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **changes) -> Notice:

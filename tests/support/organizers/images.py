@@ -15,6 +15,7 @@ def image(image_format: str, size=(1200, 300), mode="RGB", **options) -> bytes:
         options["pnginfo"].add_text("Author", "Ada Lovelace")
     else:
         options["exif"] = Image.Exif()
+        # 0x013B is the EXIF tag "Artist".
         options["exif"][0x013B] = "Ada Lovelace"
     Image.new(mode, size, "teal").save(buffer, image_format, **options)
     assert b"Ada Lovelace" in buffer.getvalue()

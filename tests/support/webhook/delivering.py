@@ -125,6 +125,7 @@ class DeliveryHarness:
                     await asyncio.sleep(PAUSE_S)  # attempts end without a signal, and some take seconds
                     continue
                 self.fact_source.clock.ms += HOUR_MS
+                # Wake the planner, which creates notices, and the dispatcher, which sends them.
                 self.service._planner._wake.set()
                 self.service._dispatcher.wake()
                 await asyncio.sleep(0)
