@@ -134,30 +134,20 @@ class DoorTicketCache(RecentFactsCache):
 
     async def tickets(self, registrations: Sequence[Registration]) -> list[DoorTicket]:
         """The tickets of these registrations, cached by registration version."""
-        missing = [
-            registration
+        # Cache hits are copied first, because the cache may be cleared while the others are read.
+        by_id = {
+            registration.id: cached[1]
             for registration in registrations
-            if self._built.get(registration.id, (0,))[0] != registration.version
-        ]
-        built = dict(
-            zip(
-                (registration.id for registration in missing),
-                await self._reader.tickets_of(missing),
-                strict=True,
-            )
-        )
-        tickets = [
-            ticket
-            for registration in registrations
-            for ticket in (
-                built[registration.id] if registration.id in built else self._built[registration.id][1]
-            )
-        ]
+            if (cached := self._built.get(registration.id)) and cached[0] == registration.version
+        }
+        missing = [registration for registration in registrations if registration.id not in by_id]
+        built = await self._reader.tickets_of(missing)
         if len(self._built) + len(missing) > limits.DOOR_TICKETS_KEPT:
             self._built.clear()
-        for registration in missing:
-            self._built[registration.id] = (registration.version, built[registration.id])
-        return tickets
+        for registration, tickets in zip(missing, built, strict=True):
+            by_id[registration.id] = tickets
+            self._built[registration.id] = (registration.version, tickets)
+        return [ticket for registration in registrations for ticket in by_id[registration.id]]
 
 
 class DoorListOperations:

@@ -6,9 +6,11 @@ and `ticket` is the signed code in its QR code.
 """
 
 import hmac
+from unittest.mock import Mock
 
 from tests.support.platform import person, running_platform, until
 from veltrix.domain.credentials import ticket_url
+from veltrix.door.ticket_list import DoorTicketCache
 
 CHECK_IN_LISTS = [
     {"key": "day-1", "title": "Day 1"},
@@ -105,3 +107,14 @@ async def test_sync_falls_back_to_the_ledger_and_restarts_after_an_erasure():
         assert erased.status_code == 200, erased.text
         platform.service.features.door_lists.reset_partition(0)
         assert (await sync_tickets(door, event, next_cursor))[0] is None
+
+
+async def test_all_tickets_are_returned_if_the_cache_is_reset_during_the_read():
+    async def read_with_reset(registrations):
+        cache.reset()
+        return [[f"ticket of {registration.id}"] for registration in registrations]
+
+    cache = DoorTicketCache(Mock(), Mock(tickets_of=read_with_reset), "evt_" + "0" * 32)
+    cached, new = Mock(id="ada", version=1), Mock(id="bob", version=1)
+    await cache.tickets([cached])
+    assert await cache.tickets([cached, new]) == ["ticket of ada", "ticket of bob"]
