@@ -222,18 +222,18 @@ class Platform:
         if key:
             headers["authorization"] = f"Bearer {key}"
         transport = httpx.ASGITransport(self.service.app, raise_app_exceptions=True)
-        hooks = {"request": [self._leave_last_millisecond], "response": [self._note_millisecond]}
+        hooks = {"request": [self._advance_past_last_response], "response": [self._record_response_time]}
         return httpx.AsyncClient(
             transport=transport, base_url="http://house", headers=headers, event_hooks=hooks
         )
 
-    async def _leave_last_millisecond(self, request: httpx.Request) -> None:
+    async def _advance_past_last_response(self, request: httpx.Request) -> None:
         """Give a change a later timestamp than the last response, as a network would. Whether timestamps are
         equal then depends on the test (`wall_clock.freeze`), and not on the machine's speed."""
         if request.method != "GET" and wall_clock.now_ms() == self._responded_ms:
             wall_clock.elapse(0.001)  # yielding to other tasks would change the order of concurrent requests
 
-    async def _note_millisecond(self, _response: httpx.Response) -> None:
+    async def _record_response_time(self, _response: httpx.Response) -> None:
         self._responded_ms = wall_clock.now_ms()
 
     async def new_key(self, *scopes: str, organizer: str = "acme") -> str:

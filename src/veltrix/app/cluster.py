@@ -423,7 +423,7 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             operations.set_status(_status(State.RUNNING, process, setup))
             try:
                 if ready is not None:
-                    ready(_running(kind, config, process, section.host, port))
+                    ready(_describe_process(kind, config, process, section.host, port))
                 await asyncio.shield(serving)
             except asyncio.CancelledError:
                 uncancel()
@@ -441,7 +441,7 @@ def _status(state: State, process: _Process, setup: EngineSetup) -> Status:
     return Status(state, process.checks, lambda: [*process.diagnose(), *setup.diagnose_clocks()], api)
 
 
-def _running(kind: Kind, config: Config, process: _Process, host: str, port: int) -> Running:
+def _describe_process(kind: Kind, config: Config, process: _Process, host: str, port: int) -> Running:
     local_host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104 - compares only
     operations_url = f"http://[{local_host}]:{port}" if ":" in local_host else f"http://{local_host}:{port}"
     return Running(

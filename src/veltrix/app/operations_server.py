@@ -16,7 +16,7 @@ from msgspec.structs import asdict
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from veltrix.domain import limits
-from veltrix.observability.diagnosis import Diagnosis, diagnosed, is_ready
+from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, is_ready
 from veltrix.observability.metrics import Metrics
 
 Headers = list[tuple[bytes, bytes]]
@@ -92,7 +92,7 @@ class OperationsApp:
         if path == "/readyz":
             checks = self._status.read()
             ready = is_ready(checks)
-            problems = [asdict(problem) for problem in diagnosed(checks, self._status.diagnose())]
+            problems = [asdict(problem) for problem in collect_diagnoses(checks, self._status.diagnose())]
             document = {"status": "ready" if ready else "not_ready", "checks": checks, "problems": problems}
             return 200 if ready else 503, _json(document), [_JSON]
         if path == "/metrics":

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from veltrix.adapters.sqlite import DataDirectoryLock
 from veltrix.adapters.sqlite.database import check_space, check_version
 from veltrix.adapters.sqlite.faults import check_files
-from veltrix.adapters.sqlite.uploaded_files import move_out_of_database
+from veltrix.adapters.sqlite.uploaded_files import migrate_uploads_to_files
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.http_processes.parent import HttpProcesses
 from veltrix.app.http_server import listen_on, monitored_event_loop, serve_http, uncancel, with_cors
@@ -95,7 +95,7 @@ async def _serve(config: Config, ready: Callable[[Started], None] | None) -> Non
         data.refuse_outdated()
         if replica is not None:
             check_files(data.path)  # the first upload would copy any damage into the replica
-        move_out_of_database(data.path)  # moves uploads that old releases stored in SQLite into files
+        migrate_uploads_to_files(data.path)  # moves uploads that old releases stored in SQLite into files
         port = listener.getsockname()[1]
         # Write the URLs to the lock file, where CLI commands look them up.
         lock.publish(config.http.url(port), config.http.local_url(port))

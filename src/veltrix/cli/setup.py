@@ -44,7 +44,7 @@ def setup(
     from veltrix.ops.server_setup.settings import plan_settings
 
     named = {"smtp.host": smtp_host, "smtp.username": smtp_user, "replica.url": replica}
-    options = {key: value for key, value in named.items() if value} | dict(map(_setting, more or ()))
+    options = {key: value for key, value in named.items() if value} | dict(map(_parse_setting, more or ()))
     _check_arguments(domain.lower(), email)
     require_supported_machine()
     settings = plan_settings(SYSTEM_FILE, domain.lower(), email, options)
@@ -81,7 +81,7 @@ def _check_arguments(domain: str, email: str) -> None:
         raise typer.BadParameter("write an address like you@example.org", param_hint="EMAIL")
 
 
-def _setting(text: str) -> tuple[str, str]:
+def _parse_setting(text: str) -> tuple[str, str]:
     from veltrix.config.model import SETTINGS
 
     key, _, value = text.partition("=")

@@ -377,7 +377,7 @@ class CommandGateway:
     def _append_problem(self, envelope: Envelope, progress: PartitionProgress, error: PortError) -> Problem:
         """Record a failed append, and return the `Problem` to raise for it."""
         if isinstance(error, OutcomeUnknown):
-            self._append_failed("unknown", progress.partition, error)
+            self._record_append_failure("unknown", progress.partition, error)
             path = self._links.decision_path(
                 envelope.id, progress.partition, OFFSET_UNKNOWN, envelope.fingerprint
             )
@@ -387,10 +387,10 @@ class CommandGateway:
             self._meters.append_failed("rejected")
             _log.error("append_rejected", command=envelope.id, error=str(error))
             return Problem("internal")
-        self._append_failed("unavailable", progress.partition, error)
+        self._record_append_failure("unavailable", progress.partition, error)
         return Problem("unavailable").retry_after(1)
 
-    def _append_failed(self, reason: str, partition: int, error: PortError) -> None:
+    def _record_append_failure(self, reason: str, partition: int, error: PortError) -> None:
         """Count the failure. Only a partition's first one is logged, because thousands may fail each
         second."""
         self._meters.append_failed(reason)

@@ -18,7 +18,7 @@ Conflicts = Iterator[tuple[tuple[str, ...], str, str]]
 Check = Callable[[Values], Conflicts]
 
 
-def _bounds(values: Values) -> Conflicts:
+def _check_limits(values: Values) -> Conflicts:
     # A held request waits for the result of its command, which is "undecided" until it is processed.
     if values["http.held_requests_max"] > values["log.undecided_max"]:
         yield (
@@ -46,7 +46,7 @@ def _bounds(values: Values) -> Conflicts:
         )
 
 
-def _replica(values: Values) -> Conflicts:
+def _check_replica(values: Values) -> Conflicts:
     if values["vault_replica.url"] and not values["replica.url"]:
         yield ("vault_replica.url", "replica.url"), "only the vault has a destination", "set replica.url"
     if values["replica.url"] and values["postgres.hosts"]:
@@ -67,7 +67,7 @@ def _replica(values: Values) -> Conflicts:
             yield (key, "data.directory"), "the replica would be lost with the data", "choose another disk"
 
 
-def _mail(values: Values) -> Conflicts:
+def _check_mail(values: Values) -> Conflicts:
     smtp = values["notification.channel"] == "smtp"
     if smtp and values["smtp.host"] is None:
         yield ("notification.channel", "smtp.host"), "no mail server is configured", "set smtp.host"
@@ -107,7 +107,7 @@ def _mail(values: Values) -> Conflicts:
         )
 
 
-def _openid(values: Values) -> Conflicts:
+def _check_openid(values: Values) -> Conflicts:
     keys = ("openid.issuer", "openid.client_id", "openid.password")
     missing = [key for key in keys if values[key] is None]
     if 0 < len(missing) < len(keys):
@@ -117,7 +117,7 @@ def _openid(values: Values) -> Conflicts:
         yield ("openid.issuer",), "accounts and the secret would be sent unencrypted", "use https"
 
 
-def _wallet(values: Values) -> Conflicts:
+def _check_wallet(values: Values) -> Conflicts:
     for keys in (
         ("wallet.apple_certificate_file", "wallet.apple_key_file"),
         ("wallet.google_issuer", "wallet.google_account_file"),
@@ -129,7 +129,7 @@ def _wallet(values: Values) -> Conflicts:
         yield ("wallet.updates",), "there are no passes to change", "set up a wallet, or turn it off"
 
 
-def _directories(values: Values) -> Conflicts:
+def _check_directories(values: Values) -> Conflicts:
     data, spool = values["data.directory"], values["notification.spool_directory"]
     if data == spool or spool in data.parents:
         yield (
@@ -143,7 +143,7 @@ ENGINES: Final = ("kafka.bootstrap_servers", "postgres.hosts", "etcd.endpoints")
 """The settings that locate the three external services ("engines") of a cluster."""
 
 
-def _cluster(values: Values) -> Conflicts:
+def _check_cluster(values: Values) -> Conflicts:
     configured = [key for key in ENGINES if values[key]]
     missing = [key for key in ENGINES if not values[key]]
     if configured and missing:
@@ -160,7 +160,7 @@ def _cluster(values: Values) -> Conflicts:
         )
 
 
-def _kafka(values: Values) -> Conflicts:
+def _check_kafka(values: Values) -> Conflicts:
     security = values["kafka.security"]
     if values["kafka.min_insync"] > values["kafka.replication"]:
         yield (
@@ -188,11 +188,11 @@ def _kafka(values: Values) -> Conflicts:
             "the password would be sent unencrypted",
             'set security to "sasl+tls", or mechanism to "SCRAM-SHA-512"',
         )
-    yield from _certificates(values, "kafka", "tls" in security, "kafka.security")
+    yield from _check_certificates(values, "kafka", "tls" in security, "kafka.security")
 
 
-def _postgres(values: Values) -> Conflicts:
-    yield from _certificates(values, "postgres", values["postgres.tls"] != "disable", "postgres.tls")
+def _check_postgres(values: Values) -> Conflicts:
+    yield from _check_certificates(values, "postgres", values["postgres.tls"] != "disable", "postgres.tls")
     if values["postgres.lock_timeout"] >= values["postgres.statement_timeout"]:
         yield (
             ("postgres.lock_timeout", "postgres.statement_timeout"),
@@ -215,7 +215,7 @@ def _postgres(values: Values) -> Conflicts:
         )
 
 
-def _etcd(values: Values) -> Conflicts:
+def _check_etcd(values: Values) -> Conflicts:
     if values["etcd.call_timeout"] >= values["etcd.lease_ttl"]:
         yield (
             ("etcd.call_timeout", "etcd.lease_ttl"),
@@ -228,7 +228,7 @@ def _etcd(values: Values) -> Conflicts:
             "only one of them is given",
             "give both, or neither if etcd needs no login",
         )
-    yield from _certificate_and_key(values, "etcd")
+    yield from _check_certificate_and_key(values, "etcd")
     secured = values["etcd.ca_file"] or values["etcd.certificate_file"]
     if values["etcd.password"] and not secured and not all(map(_is_local, values["etcd.endpoints"])):
         yield (
@@ -238,8 +238,8 @@ def _etcd(values: Values) -> Conflicts:
         )
 
 
-def _certificates(values: Values, section: str, tls: bool, tls_setting: str) -> Conflicts:
-    yield from _certificate_and_key(values, section)
+def _check_certificates(values: Values, section: str, tls: bool, tls_setting: str) -> Conflicts:
+    yield from _check_certificate_and_key(values, section)
     configured = [key for key in ("ca_file", "certificate_file") if values[f"{section}.{key}"] is not None]
     if configured and not tls:
         yield (
@@ -249,7 +249,7 @@ def _certificates(values: Values, section: str, tls: bool, tls_setting: str) -> 
         )
 
 
-def _certificate_and_key(values: Values, section: str) -> Conflicts:
+def _check_certificate_and_key(values: Values, section: str) -> Conflicts:
     certificate, key = f"{section}.certificate_file", f"{section}.key_file"
     if (values[certificate] is None) != (values[key] is None):
         yield (certificate, key), "only one of them is given", "give both, or neither"
@@ -260,16 +260,16 @@ def _is_local(endpoint: str) -> bool:
 
 
 CHECKS: tuple[Check, ...] = (
-    _bounds,
-    _replica,
-    _mail,
-    _openid,
-    _wallet,
-    _directories,
-    _cluster,
-    _kafka,
-    _postgres,
-    _etcd,
+    _check_limits,
+    _check_replica,
+    _check_mail,
+    _check_openid,
+    _check_wallet,
+    _check_directories,
+    _check_cluster,
+    _check_kafka,
+    _check_postgres,
+    _check_etcd,
 )
 
 

@@ -104,7 +104,7 @@ class DoorSaleOperations:
         if source is MoneySource.TERMINAL:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.BOX_OFFICE)
         commands = DoorCommands(self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, body)
-        registration = await commands.register(await self._order(commands, body, source), source)
+        registration = await commands.register(await self._build_order(commands, body, source), source)
         for index in [
             index for index, ticket in enumerate(registration.seats) if body.check_in and ticket.admits
         ]:
@@ -168,7 +168,9 @@ class DoorSaleOperations:
             await self._sale_out(request, cached_event, await self._find(cached_event, sale))
         )
 
-    async def _order(self, commands: DoorCommands, body: DoorSaleIn, source: MoneySource | None) -> Register:
+    async def _build_order(
+        self, commands: DoorCommands, body: DoorSaleIn, source: MoneySource | None
+    ) -> Register:
         """Build the sale's `Register` command, using the next price step where one is sold out."""
         event = commands.cached_event.event
         view = await self._queries.event(event.id)

@@ -160,11 +160,11 @@ class ParsedNumber:
 
 def parse_number(text: str) -> ParsedNumber | None:
     """The number in a text such as `CHF 1'250.-` or `(5,00 €)`; None if there is none, or more than one."""
-    return _parsed(text) if len(text) <= _CHARS_MAX else None
+    return _parse_cached(text) if len(text) <= _CHARS_MAX else None
 
 
 @lru_cache(maxsize=8_192)
-def _parsed(text: str) -> ParsedNumber | None:
+def _parse_cached(text: str) -> ParsedNumber | None:
     text = _NO_CENTS.sub("", plain_text(text))
     match = _DIGITS.search(text)
     if match is None:

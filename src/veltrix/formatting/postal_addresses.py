@@ -76,7 +76,7 @@ def address_lines(address: PostalAddress) -> list[str]:
         layout = layout.replace(f"{prefix}%Z", "%Z")
     elif prefix:
         layout, values["Z"] = layout.replace(f"{prefix}%Z", "%Z"), prefix + code
-    lines = (_fill(line, values) for line in _completed(layout, is_local=is_local).split("%n"))
+    lines = (_fill(line, values) for line in _complete_layout(layout, is_local=is_local).split("%n"))
     return [line for line in lines if line]
 
 
@@ -94,7 +94,7 @@ def _spaced_like(code: str, example: str) -> str:
     return f"{code[:-tail]}{separator[0]}{code[-tail:]}"
 
 
-def _completed(layout: str, *, is_local: bool) -> str:
+def _complete_layout(layout: str, *, is_local: bool) -> str:
     """Return the layout without unused fields, adding the city and the postcode if they are missing."""
     layout = _UNUSED.sub("", layout)
     if "%C" not in layout:

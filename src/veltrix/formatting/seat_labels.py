@@ -19,7 +19,7 @@ def reserved_seats_label(keys: Iterable[str], language: str) -> str:
     for section, row, number in map(split_seat_key, keys):
         rows.setdefault((section, row), []).append(number)
     return "; ".join(
-        row_label(section, row, len(numbers), _listed(numbers, language), language)
+        row_label(section, row, len(numbers), _format_seat_numbers(numbers, language), language)
         for (section, row), numbers in rows.items()
     )
 
@@ -57,7 +57,7 @@ def area_label(hall: Hall, pool: str, language: str) -> str:
     return "; ".join(labels)
 
 
-def _listed(numbers: list[str], language: str) -> str:
+def _format_seat_numbers(numbers: list[str], language: str) -> str:
     runs: list[list[str]] = []
     # Sort numerically by comparing lengths first. A number may end in a letter, as in "12a".
     for number in sorted(numbers, key=lambda number: (len(number.rstrip("abAB")), number)):

@@ -50,7 +50,7 @@ def read_line(line: str) -> Iterator[PastedPerson]:
     """Yield the people in a line. A line without an address is yielded whole, so that it can be reported."""
     line = _PREFIX.sub("", line, count=1).strip()
     if "@" in line:
-        yield from _recipients(line, "\t;,|")
+        yield from _parse_recipients(line, "\t;,|")
     elif line.strip(',;|"\t '):
         yield PastedPerson("", line)
 
@@ -65,10 +65,10 @@ def with_adjacent_name(
     return person._replace(name=name, is_doubtful=not occurs_in(name, person.address))
 
 
-def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
+def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
     """Yield the people in `text`, splitting at the first separator and then recursively at the others."""
     if not any(separator in text for separator in separators):
-        yield from _mailboxes(text)
+        yield from _parse_mailboxes(text)
         return
     separator, remaining_separators = separators[0], separators[1:]
     cells, before = _split(text, separator), list[str]()
@@ -85,7 +85,7 @@ def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
         entry = cell
         if before and separator in ",|" and _continues(before[-1], cell):
             entry, before = separator.join([*before, cell]), []
-        for position, person in enumerate(_recipients(entry, remaining_separators)):
+        for position, person in enumerate(_parse_recipients(entry, remaining_separators)):
             if position == 0 and not person.name and (is_row or (is_alternating and before)):
                 yield with_adjacent_name(person, before, cells[index + 1 :] if is_row else ())
                 before = []
@@ -116,7 +116,7 @@ def _continues(previous: str, cell: str) -> bool:
     return is_word and cell[0].isalnum() and not occurs_in(previous, cell)
 
 
-def _mailboxes(entry: str) -> Iterator[PastedPerson]:
+def _parse_mailboxes(entry: str) -> Iterator[PastedPerson]:
     """Yield each address with its name: the words before it, or after it if the entry starts with an
     address.
     """

@@ -146,7 +146,7 @@ class InvitationSender:
             return None
         if wait_ms := await self._backlog.wait_ms(event.organizer, progress.last_action):
             return self._clock.now_ms() + wait_ms
-        due = await self._due(context, event, block, first)
+        due = await self._due_invitations(context, event, block, first)
         addresses = [
             email_hashes(self._links.signer, event.organizer, invitation.email)[0] for invitation in due
         ]
@@ -169,7 +169,9 @@ class InvitationSender:
             return None
         return self._clock.now_ms() + _PAUSE_MS if batch else 0
 
-    async def _due(self, context: _Context, event: Event, block: Block, first: int) -> list[Invitation]:
+    async def _due_invitations(
+        self, context: _Context, event: Event, block: Block, first: int
+    ) -> list[Invitation]:
         """Return the block's next invitations that need this job's mail, starting at number `first`."""
         params, now_ms, due = context.params, self._clock.now_ms(), list[Invitation]()
         uses = await self._answers.counters(context.event)
@@ -217,7 +219,7 @@ class InvitationSender:
             await context.give_way()
             message = None if context.params.is_cancellation else block.messages[invitation.message]
             change = await self._unseen_change(event, invitation) if context.params.is_change else NO_CHANGE
-            actions.append(await self._mail(event, invitation, message, change))
+            actions.append(await self._prepare_mail(event, invitation, message, change))
         numbers = await settings.add_actions(actions) if actions else []
         first_mails = {
             invitation_subject(event.id, invitation.number): ChangeData(
@@ -267,7 +269,7 @@ class InvitationSender:
         await self._store.update(event.organizer, event.id, min({*mails, *suppressed}), mark)
         return removed
 
-    async def _mail(
+    async def _prepare_mail(
         self, event: Event, invitation: Invitation, message: str | None, change: ChangeText
     ) -> AdminAction:
         """Prepare an invitation mail, or the cancellation mail if `message` is None."""

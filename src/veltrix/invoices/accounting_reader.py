@@ -113,7 +113,7 @@ class BooksReader:
             titles if closing is None else titles | closing.titles,
             *await self._load_documents(events.values(), give_way),
         )
-        async for rows in self._facts(organizer, give_way):
+        async for rows in self._rows_by_fact(organizer, give_way):
             report.add_fact(rows)
         lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
         provider = ProviderBalance(
@@ -129,7 +129,7 @@ class BooksReader:
         ):
             return None
         unaccounted = await self._unaccounted_lines(organizer, month, events)
-        return Books(report, lines, unaccounted, provider, await self._buyers(report, give_way))
+        return Books(report, lines, unaccounted, provider, await self._load_buyers(report, give_way))
 
     async def _late_statements(
         self, organizer: str, closed: ClosedMonths, closing: Closing
@@ -143,7 +143,7 @@ class BooksReader:
         )
         return {account: True for account in awaited if is_read.get(account)}
 
-    async def _buyers(self, report: MonthlyReport, give_way: Throttle) -> dict[str, Buyer]:
+    async def _load_buyers(self, report: MonthlyReport, give_way: Throttle) -> dict[str, Buyer]:
         rows = {listed.sale.order: listed.row for listed in report.sales}
         rows |= {amount.order: amount.row for amount in report.open_amounts()}
         buyers = {}
@@ -188,7 +188,7 @@ class BooksReader:
                 await give_way()
         return documents, _invoiced_orders(received, documents)
 
-    async def _facts(self, organizer: str, give_way: Throttle) -> AsyncIterator[list[JournalRow]]:
+    async def _rows_by_fact(self, organizer: str, give_way: Throttle) -> AsyncIterator[list[JournalRow]]:
         """Yield the organizer's journal rows, grouped by the fact (state change) that caused them."""
         rows: list[JournalRow] = []
         async for page in read_pages(

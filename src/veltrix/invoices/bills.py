@@ -74,7 +74,7 @@ class Bill:
         self.is_wished = order_awaiting_invoice(self.registration) == order
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
         # The language affects only the lines' titles, so any language serves for comparing amounts.
-        own, self._others = self._charged(LANGUAGES[0], by_old_rules=not has_journal)
+        own, self._others = self._compute_charges(LANGUAGES[0], by_old_rules=not has_journal)
         self.lines = (*own.lines, *self._others.lines)
         self.paid_minor = own.paid_minor + self._others.paid_minor
         self._repeated = bills_legacy.repeated(self.invoice, parts)
@@ -114,7 +114,7 @@ class Bill:
         if not self.documents or self.parts.is_incomplete:
             return False
         if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
-            own, others = self._charged(LANGUAGES[0], by_old_rules=True)
+            own, others = self._compute_charges(LANGUAGES[0], by_old_rules=True)
             if not self._differs((*own.lines, *others.lines), own.paid_minor + others.paid_minor):
                 return False
         return self._differs(self.lines, self.paid_minor)
@@ -150,7 +150,7 @@ class Bill:
         )
         if wish is UNSET or not (self.is_wished and registration.has_sample_invoice and self.paid_minor):
             return None
-        own, others = self._charged(wish.language, by_old_rules=not self.has_journal)
+        own, others = self._compute_charges(wish.language, by_old_rules=not self.has_journal)
         starts, ends = service_time(spec, registration)
         return Invoice(
             0,
@@ -186,7 +186,7 @@ class Bill:
 
         `box` holds the encrypted names and addresses.
         """
-        _, others = self._charged(language, by_old_rules=not self.has_journal)
+        _, others = self._compute_charges(language, by_old_rules=not self.has_journal)
         deadlines = [
             part.registration.hold_deadline_ms
             for part in self.parts.others
@@ -235,7 +235,7 @@ class Bill:
         refunded_minor = sum(refunded_charges_minor(self.order, part.registration) for part in self.all_parts)
         return is_wrongly_marked_paid(self.invoice, paid_minor + refunded_minor)
 
-    def _charged(self, language: str, *, by_old_rules: bool) -> tuple[Charged, Charged]:
+    def _compute_charges(self, language: str, *, by_old_rules: bool) -> tuple[Charged, Charged]:
         """Return the charges of the billing registration, and the combined charges of all other parts."""
         if by_old_rules:
             own, *others = bills_legacy.charged(self.order, self.parts, language)

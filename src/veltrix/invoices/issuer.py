@@ -194,7 +194,7 @@ class InvoiceDetailsOperations:
     async def save(self, organizer: str, body: InvoiceDetails) -> InvoiceDetails:
         body.phone = parse_phone_number(body.phone) or body.phone.strip()
         body.tax_number = parse_tax_number(body.tax_number)
-        faults = [*check_postal_address("", body), *_missing(body)]
+        faults = [*check_postal_address("", body), *_check_required_fields(body)]
         if body.phone and not parse_phone_number(body.phone):
             faults.append(FieldFault("/phone", "answer_phone"))
         if faults:
@@ -217,7 +217,7 @@ async def _replace(records: RecordStore[T], organizer: str, record_id: str, valu
         raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
 
 
-def _missing(body: InvoiceDetails) -> Iterator[FieldFault]:
+def _check_required_fields(body: InvoiceDetails) -> Iterator[FieldFault]:
     """Yield a fault for each legally required field that is empty."""
     required = ["name"] if body.receipts else ["name", "street", "city", "country"]
     for name in required:

@@ -202,7 +202,9 @@ class InvoiceService:
         if person is None:
             raise Problem("person_erased")
         existing = await self.current_texts(bill) if bill.documents or is_test_mode else None
-        texts = await self._order_texts(bill, _texts(details, buyer, person.name, person.email), existing)
+        texts = await self._add_order_details(
+            bill, _build_texts(details, buyer, person.name, person.email), existing
+        )
         if access.link is None:
             preferred = person.locale or bill.cached_event.event.spec.title.default
             language = preferred if bill.invoice is None else bill.invoice.language
@@ -222,7 +224,7 @@ class InvoiceService:
         # The invoice gets its own encryption key, from the reserve of keys created in advance.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
-        language = await self._language(event, language)
+        language = await self._choose_language(event, language)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.keep(event.organizer, registration, key_id, texts.look.logo)
         nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
@@ -248,7 +250,7 @@ class InvoiceService:
         link = self._signer.link(bill.registration.id, holder)
         return RegistrationAccess(bill.registration, bill.cached_event, holder, link)
 
-    async def _order_texts(
+    async def _add_order_details(
         self, bill: Bill, texts: InvoiceTexts, previous_texts: InvoiceTexts | None
     ) -> InvoiceTexts:
         """Add the attendees and how to pay. New holders are never named on the buyer's invoice."""
@@ -302,7 +304,7 @@ class InvoiceService:
         faults = list(_address_faults("/invoice", buyer, details, (currency, dates * sum(prices)), locale))
         if faults and not moved:
             raise invalid_body(*faults)
-        texts = _texts(details, buyer, body.contact.name.strip(), body.contact.email.strip())
+        texts = _build_texts(details, buyer, body.contact.name.strip(), body.contact.email.strip())
         texts.account = _account(event.spec)
         texts.at_door = event.spec.payment is not None and event.spec.payment.at_door
         texts.any_day = event.spec.sells_passes
@@ -313,7 +315,7 @@ class InvoiceService:
         # The invoice gets its own encryption key, from the reserve of keys created in advance.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await current_invoice_branding(self._brandings, event)
-        language = await self._language(event, locale)
+        language = await self._choose_language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.keep_wish(event, command, key_id, texts.look.logo)
         nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
@@ -322,7 +324,7 @@ class InvoiceService:
             prefix, language, payload, receipt=details.receipts or UNSET, together=dates > 1 or UNSET
         )
 
-    async def _language(self, event: Event, locale: str) -> str:
+    async def _choose_language(self, event: Event, locale: str) -> str:
         """Choose a fully translated language.
 
         Invoices are rendered on each download, so completing a translation would otherwise change issued
@@ -505,7 +507,9 @@ def _buyer_party(details: InvoiceDetails, buyer: Buyer, contact_name: str) -> In
     )
 
 
-def _texts(details: InvoiceDetails, buyer: Buyer, contact_name: str, contact_email: str) -> InvoiceTexts:
+def _build_texts(
+    details: InvoiceDetails, buyer: Buyer, contact_name: str, contact_email: str
+) -> InvoiceTexts:
     """Build the invoice texts with the seller, the buyer and the national profile."""
     seller, party = details.seller, _buyer_party(details, buyer, contact_name)
     profile = None if details.receipts else choose_profile(seller, party)

@@ -194,7 +194,7 @@ class DueWork(Generic[_T]):
         self._urgent &= running.keys()
         await asyncio.gather(*ended)  # raises if the store of records failed
         free_slots = self._at_once - len(running) + len(self._urgent)
-        due = await self._due(free_slots)
+        due = await self._fetch_due(free_slots)
         for record in due:
             if _key(record) not in running:
                 self._start(record)
@@ -241,13 +241,13 @@ class DueWork(Generic[_T]):
 
     async def run_round(self) -> int:
         """Work on the records that have been due longest, and return their number."""
-        due = await self._due(self._at_once)
+        due = await self._fetch_due(self._at_once)
         for result in await asyncio.gather(*map(self._work_on, due), return_exceptions=True):
             if isinstance(result, BaseException):
                 raise result  # the store of records failed, so the lease expires
         return len(due)
 
-    async def _due(self, limit: int) -> Sequence[Record[_T]]:
+    async def _fetch_due(self, limit: int) -> Sequence[Record[_T]]:
         now_ms = self._clock.now_ms()
         due = await self._records.due(now_ms, limit) if limit else ()
         if len(due) < limit:

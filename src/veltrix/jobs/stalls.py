@@ -140,9 +140,9 @@ class Stalls:
         now_ms = self._clock.now_ms()
         ages_s = {}
         for kind, store in self._failures.items():
-            stalls = await self._overdue(kind, now_ms, 1)
+            stalls = await self._list_overdue(kind, now_ms, 1)
             for failures in await store.due(now_ms, limits.STALLS_READ_MAX):
-                if stall := await self._failing(kind, failures):
+                if stall := await self._stall_if_still_failing(kind, failures):
                     stalls.append(stall)
                     break
                 await store.remove(failures.document.organizer, failures.id)
@@ -158,11 +158,13 @@ class Stalls:
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str], Stall]()
         for kind, store in self._failures.items():
-            for overdue in await self._overdue(kind, before_ms, limits.STALLS_READ_MAX):
+            for overdue in await self._list_overdue(kind, before_ms, limits.STALLS_READ_MAX):
                 if overdue.organizer == organizer:
                     stalls[DOCUMENT_KINDS[kind], overdue.id] = overdue
             for failures in await store.page(organizer, limits.STALLS_READ_MAX):
-                if failures.document.due_ms <= before_ms and (stall := await self._failing(kind, failures)):
+                if failures.document.due_ms <= before_ms and (
+                    stall := await self._stall_if_still_failing(kind, failures)
+                ):
                     stalls[DOCUMENT_KINDS[kind], stall.id] = stall
         return sorted(stalls.values(), key=lambda stall: (stall.since_ms, stall.id))
 
@@ -171,27 +173,27 @@ class Stalls:
         before_ms = self._clock.now_ms() - limits.STALLED_AFTER_S * 1000
         stalls = dict[tuple[str, str, str], Stall]()
         for kind, store in self._failures.items():
-            for overdue in await self._overdue(kind, before_ms, limits.STALLS_READ_MAX):
+            for overdue in await self._list_overdue(kind, before_ms, limits.STALLS_READ_MAX):
                 stalls[DOCUMENT_KINDS[kind], overdue.organizer, overdue.id] = overdue
             for failures in await store.due(before_ms, limits.STALLS_READ_MAX):
-                if stall := await self._failing(kind, failures):
+                if stall := await self._stall_if_still_failing(kind, failures):
                     stalls[DOCUMENT_KINDS[kind], stall.organizer, stall.id] = stall
         return sorted(stalls.values(), key=lambda stall: (stall.since_ms, stall.id))
 
     async def since_ms(self, kind: WorkKind, work: Document) -> int | None:
         """Return when the record became overdue or began to fail, if at least `STALLED_AFTER_S` ago."""
         failures = await self._failures[kind].get(work.organizer, work.id)
-        stall = None if failures is None else await self._failing(kind, failures)
+        stall = None if failures is None else await self._stall_if_still_failing(kind, failures)
         since_ms = work.due_ms if stall is None else stall.since_ms
         return since_ms if 0 < since_ms <= self._clock.now_ms() - limits.STALLED_AFTER_S * 1000 else None
 
-    async def _overdue(self, kind: WorkKind, before_ms: int, limit: int) -> list[Stall]:
+    async def _list_overdue(self, kind: WorkKind, before_ms: int, limit: int) -> list[Stall]:
         if kind is WorkKind.REFUND:
             return []
         due = await self._documents.due(DOCUMENT_KINDS[kind], before_ms, limit)
         return [Stall(kind, work.organizer, work.id, work.event, work.due_ms, OVERDUE) for work in due]
 
-    async def _failing(self, kind: WorkKind, failures: Record[Failures]) -> Stall | None:
+    async def _stall_if_still_failing(self, kind: WorkKind, failures: Record[Failures]) -> Stall | None:
         """Return the stall for a failure record, or None if the work is no longer being retried.
 
         A request or an older release can finish work without clearing its failures.

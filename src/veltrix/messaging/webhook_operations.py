@@ -101,7 +101,7 @@ class WebhookOperations:
         problems=("too_many_endpoints", "too_many_secrets", "upgrade_in_progress"),
     )
     async def create(self, request: HttpRequest, organizer: str, body: EndpointIn) -> Created[EndpointMade]:
-        await self._require_upgrade(body)
+        await self._require_supported_kinds(body)
         request_identity = self._submitter.request(request, _CREATE)
         identity = request_id(organizer, request_identity)
         fingerprint = self._links.fingerprint(fingerprint_content((_CREATE,), body))
@@ -155,10 +155,10 @@ class WebhookOperations:
         problems=("unknown_endpoint", "upgrade_in_progress"),
     )
     async def change(self, request: HttpRequest, body: EndpointChange) -> EndpointOut:
-        await self._require_upgrade(body)
+        await self._require_supported_kinds(body)
         return await self._response(await self._service.change(await self._load(request), body))
 
-    async def _require_upgrade(self, body: EndpointIn | EndpointChange) -> None:
+    async def _require_supported_kinds(self, body: EndpointIn | EndpointChange) -> None:
         """Raise `Problem` if the body subscribes to webhook kinds that need an unfinished upgrade."""
         kinds = kinds_in(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
         if kinds:

@@ -100,7 +100,7 @@ class AdminActionRunner:
             return await self._rewind_after_restore(progress)
         action = actions[0]
         await self.clock.synchronize()
-        notices = self._notices(action)
+        notices = self._build_notices(action)
         if action.kind is AdminActionKind.TICKETS:
             notices = await self._ticket_notices(action)
         # `wanted` selects what the action applies to; here its `ids` are notice ids.
@@ -193,7 +193,7 @@ class AdminActionRunner:
                     created_ms=action.created_ms,
                 )
 
-    def _notices(self, action: AdminAction) -> Sequence[Notice]:
+    def _build_notices(self, action: AdminAction) -> Sequence[Notice]:
         """Return the notices for a message, direct mail, webhook or ping; other actions yield none."""
         if action.kind is AdminActionKind.MESSAGE:
             return list(self._message_notices(action))

@@ -23,11 +23,11 @@ from veltrix.notification.overtaken import is_overtaken
 from veltrix.notification.planning_horizon import PlanningHorizon
 from veltrix.notification.retry import (
     delay_ms,
-    ended,
     has_too_many_expired_leases,
     log_undelivered,
     put_back,
     result_of,
+    result_without_attempt,
 )
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.notification.shared_clock import SharedClock
@@ -198,7 +198,7 @@ class Dispatcher:
         claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)
         if buggify("dispatcher.late_answer"):
             await asyncio.sleep(LATE_S)
-        claimed = self._without_repeated(claimed)
+        claimed = self._drop_repeated_claims(claimed)
         for claim in claimed:
             self._sending[claim.notice.id] = None
             self._gauges.in_flight_ms[claim.notice.id] = claim.notice.created_ms
@@ -233,7 +233,7 @@ class Dispatcher:
         if corrected:
             _log.warning("notice_times_corrected", notices=corrected)
 
-    def _without_repeated(self, claimed: Sequence[Claimed]) -> list[Claimed]:
+    def _drop_repeated_claims(self, claimed: Sequence[Claimed]) -> list[Claimed]:
         """Drop claims of notices that this process is still sending, as after a clock jump or a suspend.
 
         Their results are recorded under the new claim.
@@ -284,7 +284,7 @@ class Dispatcher:
 
     async def _start(self, claimed: Sequence[Claimed], deadline_s: float) -> None:
         by_channel: dict[str, list[Claimed]] = {}
-        for claim in await self._within_budget(await self._without_early(claimed)):
+        for claim in await self._reserve_budget(await self._requeue_early_mails(claimed)):
             if await is_overtaken(self.notices, claim):
                 self._end(claim, NoticeStatus.SUPPRESSED, "a later mail was sent while it was held")
             elif self._can_send(claim):
@@ -298,7 +298,7 @@ class Dispatcher:
                 for claim, build_message in zip(claims[start:stop], prepared[start:stop], strict=True):
                     self._begin(claim, build_message, deadline_s)
 
-    async def _without_early(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
+    async def _requeue_early_mails(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
         """Requeue mails whose predecessors may not have been planned at claim time, and return the rest."""
         early = {claim.notice.id: claim for claim in claimed if self.horizon.is_early(claim)}
         if not early:
@@ -309,7 +309,7 @@ class Dispatcher:
             self._requeue(claim, "earlier mails go first", wait_ms, expected=True)
         return [claim for claim in claimed if claim.notice.id not in early]
 
-    async def _within_budget(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
+    async def _reserve_budget(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
         """Requeue mails that exceed their account's budget, and return the rest."""
         waits = self.budgets and await self.budgets.reserve(claimed)
         if not waits:
@@ -395,7 +395,9 @@ class Dispatcher:
         self._finish(claimed, replace(result, bounced=message.address) if attempt.bounced else result)
 
     def _end(self, claimed: Claimed, status: NoticeStatus, detail: str) -> None:
-        self._finish_without_attempt(claimed, ended(claimed, status, detail, self.clock.now_ms()))
+        self._finish_without_attempt(
+            claimed, result_without_attempt(claimed, status, detail, self.clock.now_ms())
+        )
 
     def _requeue(
         self, claimed: Claimed, detail: str, wait_ms: int | None = None, *, expected: bool = False

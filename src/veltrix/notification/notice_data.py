@@ -214,7 +214,7 @@ class NoticeDataLoader:
         A problem with one notice does not delay the others. Storage errors propagate.
         """
         facts = await self._facts([item.notice for item in claimed])
-        encrypted = [await self._encrypted(item.notice, facts) for item in claimed]
+        encrypted = [await self._load_encrypted(item.notice, facts) for item in claimed]
         await self._drop_withheld([item.notice for item in claimed], encrypted)
         key_ids = {item.payload.key_id for item in encrypted if isinstance(item, _Encrypted)}
         for item in encrypted:
@@ -223,11 +223,13 @@ class NoticeDataLoader:
         keys = await self.vault.keys(list(key_ids)) if key_ids else {}
         if len(keys) < len(key_ids):
             encrypted = [
-                await self._reread(item.notice, data, keys) if isinstance(data, _Encrypted) else data
+                await self._find_reencrypted_payloads(item.notice, data, keys)
+                if isinstance(data, _Encrypted)
+                else data
                 for item, data in zip(claimed, encrypted, strict=True)
             ]
         loaded = [
-            _decrypted(item.notice, data, keys) if isinstance(data, _Encrypted) else data
+            _decrypt_notice_data(item.notice, data, keys) if isinstance(data, _Encrypted) else data
             for item, data in zip(claimed, encrypted, strict=True)
         ]
         for index, data in enumerate(loaded):
@@ -303,7 +305,9 @@ class NoticeDataLoader:
         """Return the notices' facts by notice id, omitting facts that cannot be read."""
         return {notice: numbered for notice, (numbered, _) in (await self._facts(notices)).items()}
 
-    async def _reread(self, notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> _Encrypted:
+    async def _find_reencrypted_payloads(
+        self, notice: Notice, data: _Encrypted, keys: dict[str, bytes]
+    ) -> _Encrypted:
         """Find the present payloads of people whose keys were replaced, because answers were deleted or
         another person in their data was erased. Adds the new keys to `keys`."""
         lost = [payload for payload in (data.payload, *data.others) if payload.key_id not in keys]
@@ -351,12 +355,12 @@ class NoticeDataLoader:
             ordered = ordered[len(span) :]
         return facts
 
-    async def _encrypted(
+    async def _load_encrypted(
         self, notice: Notice, facts: dict[str, tuple[NumberedFact, Registration | None]]
     ) -> _Encrypted | NoMessage:
         numbered, registration = facts.get(notice.id, (None, None))
         if spec_of(notice.kind).source is Source.ACTION:
-            numbered = await self._latest(notice)
+            numbered = await self._stand_in_fact(notice)
         if numbered is None:
             return _retry_later(f"fact {notice.partition}/{notice.seq} cannot be read")
         if notice.kind not in _KINDS:
@@ -440,7 +444,7 @@ class NoticeDataLoader:
                 return _Encrypted(numbered, fact.registration, contact.box, event, previous_holder=contact)
         return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
 
-    async def _latest(self, notice: Notice) -> NumberedFact | None:
+    async def _stand_in_fact(self, notice: Notice) -> NumberedFact | None:
         """Return a stand-in fact for a notice that has none.
 
         It has the latest sequence number, so that calendars treat its entry as new.
@@ -572,7 +576,7 @@ def _successor(payload: EncryptedPayload, data: _Encrypted, present: Registratio
     return present.box if present.person == owner.person else payloads.get(owner.person)
 
 
-def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> NoticeData | NoMessage:
+def _decrypt_notice_data(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> NoticeData | NoMessage:
     try:
         person = data.decrypt(data.payload, notice.event, keys)
     except DecryptionError as error:

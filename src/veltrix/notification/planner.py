@@ -274,10 +274,10 @@ class Planner:
             after_seq = self.positions.get(partition)
             if after_seq is None:
                 after_seq = self.positions[partition] = await self.notices.position(partition)
-            batch = self._next_received(partition, after_seq)
+            batch = self._pop_received_facts(partition, after_seq)
             complete = partition not in self._received and partition not in self._unread
             if not batch and partition in self._unread:
-                batch = await self._published(partition, after_seq) or await self._after_failover(
+                batch = await self._read_published_facts(partition, after_seq) or await self._after_failover(
                     partition, after_seq
                 )
                 if not batch:
@@ -304,7 +304,7 @@ class Planner:
             return []
         _log.warning("inbox_went_back", partition=partition, after_seq=stored)
         self.positions[partition] = stored
-        return await self._published(partition, stored)
+        return await self._read_published_facts(partition, stored)
 
     def _leave_to_other(self, partition: int, error: Fenced) -> None:
         """Another process plans this partition: leave it alone while its position moves. Otherwise both would
@@ -330,7 +330,7 @@ class Planner:
         del self._planned_elsewhere[partition]
         return False
 
-    async def _published(self, partition: int, after_seq: int) -> list[NumberedFact]:
+    async def _read_published_facts(self, partition: int, after_seq: int) -> list[NumberedFact]:
         """Read the next published facts, up to the partition's `relayed_seq`.
 
         Unpublished facts must wait, because an erased person's keys may still exist.
@@ -356,7 +356,7 @@ class Planner:
             received.extend(published.facts)
         self._wake.set()
 
-    def _next_received(self, partition: int, after_seq: int) -> list[NumberedFact]:
+    def _pop_received_facts(self, partition: int, after_seq: int) -> list[NumberedFact]:
         """Return the received facts that follow `after_seq` without a gap.
 
         On a gap, mark the partition to be read from the ledger.

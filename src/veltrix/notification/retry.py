@@ -167,7 +167,7 @@ def delay_ms(
     return round(delay_s * 1000)
 
 
-def ended(claimed: Claimed, status: NoticeStatus, detail: str, now_ms: int) -> Result:
+def result_without_attempt(claimed: Claimed, status: NoticeStatus, detail: str, now_ms: int) -> Result:
     """Return the result for a notice that ends without an attempt."""
     return Result(claimed.notice.id, claimed.fence, status, detail, now_ms)
 

@@ -143,11 +143,11 @@ class WebhookSender:
         )
         notices = [claim.notice for claim in claimed]
         return [
-            partial(self._message, notice, facts.get(notice.id), await self._record_change(notice))
+            partial(self._build_message, notice, facts.get(notice.id), await self._load_record_change(notice))
             for notice in notices
         ]
 
-    async def _record_change(self, notice: Notice) -> RecordChange | None:
+    async def _load_record_change(self, notice: Notice) -> RecordChange | None:
         """Return the record change that a notice announces.
 
         Return None if it has none, or if a restore has reused its action's number.
@@ -169,7 +169,7 @@ class WebhookSender:
     async def forget(self, notices: list[str]) -> None:
         """Do nothing: no copies of webhooks are stored."""
 
-    def _message(
+    def _build_message(
         self, notice: Notice, numbered: NumberedFact | None, change: RecordChange | None
     ) -> PreparedMessage | NoMessage:
         endpoint = self.endpoints.by_id.get(notice.recipient)

@@ -48,7 +48,7 @@ class CheckMetrics(Protocol):
         """Published facts without notices, by partition."""
 
 
-def unbalanced(balance: Balance) -> list[str]:
+def describe_unbalanced_pools(balance: Balance) -> list[str]:
     """Describe each pool whose `taken` differs from the number of held and confirmed seats."""
     seats = dict.fromkeys(balance.pools, 0)
     for ticket_type, count in balance.seats.items():
@@ -62,7 +62,7 @@ def unbalanced(balance: Balance) -> list[str]:
     ]
 
 
-def over_capacity(balance: Balance) -> list[str]:
+def describe_overfull_pools(balance: Balance) -> list[str]:
     """Describe each pool that exceeds its capacity.
 
     The limit is the pool's `ceiling`: its capacity, or what was taken before the capacity was lowered.
@@ -81,7 +81,7 @@ def gaps(label: str, run: Run) -> list[str]:
     return [f"{run.count} {label} from {run.first} to {run.last}, and the next is {run.following}"]
 
 
-def decreased(before: Head, now: Head) -> list[str]:
+def describe_regressions(before: Head, now: Head) -> list[str]:
     """Describe each counter of a partition that has decreased, although it must only grow."""
     numbers = [
         ("next offset", before.next_offset, now.next_offset),
@@ -167,7 +167,7 @@ class Checker:
         before = self._heads.get(head.partition)
         self._heads[head.partition] = head
         if before is not None:
-            self._report("terms_grow", decreased(before, head), partition=head.partition)
+            self._report("terms_grow", describe_regressions(before, head), partition=head.partition)
 
     async def _check_gaps(self, partition: int) -> None:
         decisions = await self.samples.decisions(partition, limits.CHECK_SAMPLE)
@@ -221,8 +221,8 @@ class Checker:
             balance = await self.samples.balance(event)
             if balance is not None:
                 counted += sum(balance.seats.values())
-                self._report("pools_balance", unbalanced(balance), event=event)
-                self._report("pools_within_capacity", over_capacity(balance), event=event)
+                self._report("pools_balance", describe_unbalanced_pools(balance), event=event)
+                self._report("pools_within_capacity", describe_overfull_pools(balance), event=event)
         self._rests_until_s = self.clock.monotonic_s() + counted / limits.CHECK_SEATS_PER_S
 
     def _report(self, invariant: str, violations: list[str], **location: str | int) -> None:

@@ -77,7 +77,9 @@ def is_ready(checks: Mapping[str, bool]) -> bool:
     return all(passes for name, passes in checks.items() if name not in OPTIONAL)
 
 
-def diagnosed(checks: Mapping[str, bool], known_diagnoses: Iterable[Diagnosis] = ()) -> list[Diagnosis]:
+def collect_diagnoses(
+    checks: Mapping[str, bool], known_diagnoses: Iterable[Diagnosis] = ()
+) -> list[Diagnosis]:
     """Return the given diagnoses, followed by one for each failing check that they do not explain.
 
     The list is truncated, and masked like log lines.

@@ -48,7 +48,7 @@ class HotEvents:
 
     def top(self, limit: int) -> list[dict[str, Any]]:
         """The busiest events of the last one to two minutes, or longer after a pause, in descending order."""
-        span_s, total = self._merged()
+        span_s, total = self._merge_windows()
         ranked = sorted(total.items(), key=lambda item: (-item[1][0], item[0]))[:limit]
         return [
             {
@@ -66,7 +66,7 @@ class HotEvents:
 
     def document(self, limit: int) -> dict[str, Any]:
         """The response of `/hot-events`."""
-        span_s, _ = self._merged()
+        span_s, _ = self._merge_windows()
         return {"window_s": round(span_s, 1), "events": self.top(limit)}
 
     def _make_room(self) -> None:
@@ -74,7 +74,7 @@ class HotEvents:
         ranked = sorted(self._current.items(), key=lambda item: -item[1][0])
         self._current = dict(ranked[: self._max_events // 2])
 
-    def _merged(self) -> tuple[float, dict[str, list[int]]]:
+    def _merge_windows(self) -> tuple[float, dict[str, list[int]]]:
         """The covered seconds and the counts by event, of this window and the previous one."""
         now_s = self._monotonic_s()
         if now_s - self._began_s >= WINDOW_S:

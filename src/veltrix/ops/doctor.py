@@ -34,7 +34,7 @@ from veltrix.config.trial import is_trial
 from veltrix.domain import limits
 from veltrix.manual import MANUAL
 from veltrix.observability.checker import RESOURCE as CHECKER
-from veltrix.observability.diagnosis import Diagnosis, diagnosed, of_error, partitions_of
+from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, of_error, partitions_of
 from veltrix.ops.canary import ORGANIZER, Api, Refused, cancel_event, check_notice, register
 from veltrix.ops.findings import (
     SKEW_DANGER_S,
@@ -356,7 +356,7 @@ def judge_service(
     if ready:
         warnings = [
             warning("registration", diagnosis.problem, diagnosis.remedy)
-            for diagnosis in diagnosed(checks, problems)
+            for diagnosis in collect_diagnoses(checks, problems)
         ]
         return [ok("registration", f"ready at {url}"), *warnings]
     failed_checks = ", ".join(sorted(name for name, passed in checks.items() if not passed))
@@ -365,7 +365,7 @@ def judge_service(
         failed("registration", f"not ready at {url}: {failed_checks}", remedy),
         *(
             failed("registration", diagnosis.problem, diagnosis.remedy)
-            for diagnosis in diagnosed(checks, problems)
+            for diagnosis in collect_diagnoses(checks, problems)
         ),
     ]
 

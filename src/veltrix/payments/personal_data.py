@@ -106,15 +106,14 @@ class BankAccountData(PersonalDataStore):
             returned = await self._accounts.returned_of(organizer, order)
             accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
         known = {account.iban for account in accounts}
+        accounts += [account for account in await self._legacy_accounts(subject) if account.iban not in known]
         accounts += [
-            account for account in await self._of_registrations(subject) if account.iban not in known
-        ]
-        accounts += [
-            _exported_account(AccountOrigin.REFUND_FILE, account) for account in await self._in_files(subject)
+            _exported_account(AccountOrigin.REFUND_FILE, account)
+            for account in await self._accounts_in_refund_files(subject)
         ]
         return list(dict.fromkeys(accounts))
 
-    async def _of_registrations(self, subject: DataSubject) -> list[KeptBankAccount]:
+    async def _legacy_accounts(self, subject: DataSubject) -> list[KeptBankAccount]:
         """Return the person's accounts in the per-registration format of releases up to 0.7.0."""
         holders = [
             (registration, holder)
@@ -129,7 +128,7 @@ class BankAccountData(PersonalDataStore):
             if account is not None
         ]
 
-    async def _in_files(self, subject: DataSubject) -> list[BankAccount]:
+    async def _accounts_in_refund_files(self, subject: DataSubject) -> list[BankAccount]:
         keys = {key for presence in subject.presences for key in presence.keys}
         orders = {order for presence in subject.presences for order in presence.orders}
         encrypted: list[tuple[str, str, EncryptedAccount]] = []

@@ -105,7 +105,7 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
             calibration.recovery.node_s if setup.is_cluster else None,
             calibration.recovery,
         ),
-        changes=_changes(situation, setup, calibration, runs),
+        changes=_suggest_changes(situation, setup, calibration, runs),
         with_draw=_with_draw(situation, setup, calibration, runs),
         series=_series(likely),
         is_extrapolated=_is_extrapolated(setup, calibration.setup),
@@ -140,7 +140,7 @@ def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
     fast, likely, slow = outcomes = [simulate(situation, setup, costs, factor) for factor in slowdowns]
     runs = list(zip(outcomes, (1 - error, 1, 1 + error), strict=True))
     memory = [_memory_bytes(run, setup, costs) * factor for run, factor in runs]
-    troubles = [_trouble(situation, setup, costs, run, factor, error) for run, factor in runs]
+    troubles = [_find_overload(situation, setup, costs, run, factor, error) for run, factor in runs]
     verdict = Verdict.HOLDS
     if any(troubles):
         verdict = Verdict.FAILS if all(troubles) else Verdict.CLOSE
@@ -191,7 +191,7 @@ def _memory_bytes(outcome: Outcome, setup: Setup, costs: Costs) -> float:
     return _idle_bytes(setup, costs) + min(outcome.peak, _connections(setup)) * costs.connection_bytes
 
 
-def _trouble(
+def _find_overload(
     situation: Situation, setup: Setup, costs: Costs, outcome: Outcome, factor: float, error: float
 ) -> Trouble | None:
     """Return what goes wrong first in a run that takes `factor` times the measured memory."""
@@ -209,7 +209,7 @@ def _trouble(
     return None
 
 
-def _changes(
+def _suggest_changes(
     situation: Situation, setup: Setup, calibration: Calibration, baseline: _Runs
 ) -> tuple[Change, ...]:
     """Return the most useful changes: the remedy for the predicted overload, then by verdict and time saved.

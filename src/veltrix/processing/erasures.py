@@ -19,7 +19,7 @@ from veltrix.ports.log import Log
 from veltrix.ports.paging import read_pages, rows_of
 from veltrix.ports.vault import Vault
 
-_PAGE: Final = 500
+_KEYS_PER_BATCH: Final = 500
 
 
 async def erased_keys(
@@ -46,7 +46,7 @@ async def repeat_erasures(ledger: Ledger, vault: Vault, partitions: Iterable[int
     keys: list[str] = []
     async for person_keys in erased_keys(ledger, partitions):
         keys += person_keys
-        if len(keys) >= _PAGE:
+        if len(keys) >= _KEYS_PER_BATCH:
             count += await _destroy_existing(vault, keys)
             keys = []
     return count + await _destroy_existing(vault, keys)
@@ -60,7 +60,7 @@ async def count_restored_erased_keys(ledger: Ledger, vault: Vault, partitions: I
         keys: list[str] = []
         async for person_keys in erased_keys(ledger, [partition], end_offset):
             keys += person_keys
-            if len(keys) >= _PAGE:
+            if len(keys) >= _KEYS_PER_BATCH:
                 count += len(await vault.existing(keys))
                 keys = []
         count += len(await vault.existing(keys)) if keys else 0

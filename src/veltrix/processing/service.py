@@ -101,7 +101,7 @@ class ProcessingService:
     """The type of the error that was last logged for each failed partition."""
 
     def __post_init__(self) -> None:
-        self._standstill = StandstillWatch(self.log, self.ledger, self.clock, self._count_failed)
+        self._standstill = StandstillWatch(self.log, self.ledger, self.clock, self._report_failed_count)
 
     async def start(self) -> None:
         """Start to compete for every partition, and for the ticker."""
@@ -248,7 +248,7 @@ class ProcessingService:
                 if self._watch is not None:
                     self._watch.drop(partition)
                 self.metrics.owned(partition, False)
-                self._count_failed()
+                self._report_failed_count()
                 if grant is not None:
                     with suppress(PortError):  # a grant that cannot be released expires
                         await self.coordinator.release(grant)
@@ -297,9 +297,9 @@ class ProcessingService:
     def _clear_failure(self, partition: int) -> None:
         self._reported.pop(partition, None)
         if self.failed.pop(partition, None) is not None:
-            self._count_failed()
+            self._report_failed_count()
 
-    def _count_failed(self) -> None:
+    def _report_failed_count(self) -> None:
         self.metrics.partitions_failed(len(self.failed.keys() | self.stuck.keys()))
 
     async def _decide_while_granted(self, partition: int, grant: Grant) -> None:

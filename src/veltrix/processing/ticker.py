@@ -153,7 +153,7 @@ class Ticker:
         for partition in range(self.log.identity.partitions):
             try:
                 with self._outage.watching():
-                    await self._adopt(partition, newest_rules, now_ms)
+                    await self._request_rules_upgrade(partition, newest_rules, now_ms)
                     appended += await self._time.check(partition)
                     due_items = await self._find_due(partition, now_ms)
                 if due_items:
@@ -186,14 +186,14 @@ class Ticker:
 
     async def _append(self, partition: int, due_items: list[Due], now_ms: int) -> int:
         extended = {due.registration for due in due_items if self._outage.affects(due)}
-        commands = [_command(due, now_ms, extend=due.registration in extended) for due in due_items]
+        commands = [_build_command(due, now_ms, extend=due.registration in extended) for due in due_items]
         records = [Record(encode_command(command)) for command in commands]
         # In parallel, so that they share a commit of the log. The order of due holds does not matter.
         await asyncio.gather(*(self.log.append(partition, record) for record in records))
         self._outage.extended |= extended
         return len(records)
 
-    async def _adopt(self, partition: int, newest: int, now_ms: int) -> None:
+    async def _request_rules_upgrade(self, partition: int, newest: int, now_ms: int) -> None:
         """Append a command that upgrades a partition to these rules, unless it already uses them."""
         # If `newest` has dropped, an older process may have quarantined the last upgrade command. Forget that
         # request, so that it is sent again later.
@@ -234,7 +234,7 @@ def _failure_label(error: PortError) -> str:
     return "rejected" if isinstance(error, Rejected) else "unavailable"
 
 
-def _command(due: Due, now_ms: int, *, extend: bool) -> Envelope:
+def _build_command(due: Due, now_ms: int, *, extend: bool) -> Envelope:
     body: Command
     if due.remind:
         body, route, name = Remind(), "remind", str(due.due_ms)

@@ -23,7 +23,7 @@ from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 KIND: Final = "invitations"
-_SIZE: Final = limits.INVITATIONS_PER_BLOCK
+_BLOCK_SIZE: Final = limits.INVITATIONS_PER_BLOCK
 _BLOCKS_PER_READ: Final = 4  # a few milliseconds of work
 
 
@@ -70,7 +70,7 @@ class Block(msgspec.Struct):
         return [invitation for invitation in self.places if invitation is not None]
 
     def get(self, number: int) -> Invitation | None:
-        index = (number - 1) % _SIZE
+        index = (number - 1) % _BLOCK_SIZE
         return self.places[index] if index < len(self.places) else None
 
     def append(self, invitations: Sequence[Invitation], message: str) -> None:
@@ -87,7 +87,7 @@ class Block(msgspec.Struct):
         """
         removed = self.get(number)
         if removed is not None:
-            self.places[(number - 1) % _SIZE] = None
+            self.places[(number - 1) % _BLOCK_SIZE] = None
             if all(other.message != removed.message for other in self.invitations):
                 self.messages[removed.message] = ""
         return removed
@@ -138,21 +138,21 @@ class InvitationStore:
         """
         last = await self.last_number(event.organizer, event.id)
         # `-last` modulo the block size is the room left in the last block.
-        return last + 1 if count <= -last % _SIZE else first_of_next_block(last)
+        return last + 1 if count <= -last % _BLOCK_SIZE else first_of_next_block(last)
 
     async def add(self, event: Event, first: int, invitations: Sequence[Invitation], message: str) -> None:
         """Store the invitations atomically, numbered from `first`."""
         for number, invitation in enumerate(invitations, first):
             invitation.number = number
-        if (first - 1) % _SIZE:
+        if (first - 1) % _BLOCK_SIZE:
             await self.update(
                 event.organizer, event.id, first, lambda block: _fill(block, invitations, message)
             )
             return
         records = []
-        for start in range(0, len(invitations), _SIZE):
+        for start in range(0, len(invitations), _BLOCK_SIZE):
             block, number = Block(), first + start
-            block.append(invitations[start : start + _SIZE], message)
+            block.append(invitations[start : start + _BLOCK_SIZE], message)
             # In place of a time, the first number orders the blocks.
             records.append(
                 self._records.new(event.organizer, _block_id(event.id, number), block, number, event=event.id)
@@ -182,17 +182,17 @@ def companions_allowed(event: Event, invitation: Invitation) -> int:
 
 
 def first_of_next_block(number: int) -> int:
-    return number + -number % _SIZE + 1
+    return number + -number % _BLOCK_SIZE + 1
 
 
 def _fill(block: Block, invitations: Sequence[Invitation], message: str) -> None:
-    if invitations and len(block.places) != (invitations[0].number - 1) % _SIZE:
+    if invitations and len(block.places) != (invitations[0].number - 1) % _BLOCK_SIZE:
         raise Problem("unavailable").retry_after(1)  # the lock was lost
     block.append(invitations, message)
 
 
 def _block_id(event: str, number: int) -> str:
-    return f"{event}.{(number - 1) // _SIZE}"
+    return f"{event}.{(number - 1) // _BLOCK_SIZE}"
 
 
 def _first_number(record: Record[Block]) -> int:

@@ -97,11 +97,11 @@ class ApplicationOperations:
     ) -> JsonResponse[Changed]:
         identity = self._registrations.build_request(request, "POST", "decline", access)
         note = sanitize_multiline(body.note).strip()
-        payload = await self._with_note(access, identity, note) if note else None
+        payload = await self._encrypt_with_note(access, identity, note) if note else None
         command = Decline(access.registration.id, access.registration.person, payload)
         return await self._registrations.submit(request, identity, access, command, body)
 
-    async def _with_note(
+    async def _encrypt_with_note(
         self, access: RegistrationAccess, identity: RequestIdentity, note: str
     ) -> EncryptedPayload | None:
         """Re-encrypt the applicant's data with the note, so that both are exported and erased together.

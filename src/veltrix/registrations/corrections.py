@@ -359,7 +359,7 @@ class CorrectionOperations:
             old_person.email,
             tag_of(merged_contact.locale or "") or old_person.locale,
         )
-        new_person.answers = _merged_answers(form, old_person.answers, body.answers)
+        new_person.answers = _merge_answers(form, old_person.answers, body.answers)
         new_person.consents, new_person.combined = old_person.consents, old_person.combined
         record_permissions(new_person, form, form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
@@ -435,14 +435,14 @@ class CorrectionOperations:
         )
         new_person.entry, new_person.answers = (
             old_person.entry,
-            _merged_answers(form, old_person.answers, body.answers),
+            _merge_answers(form, old_person.answers, body.answers),
         )
         new_person.decline_note, new_person.combined = old_person.decline_note, old_person.combined
-        new_person.metadata = _merged(old_person.metadata, body.metadata)
+        new_person.metadata = _merge_patch(old_person.metadata, body.metadata)
         new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
         ticket_count = len(registration.seats)
-        attendees = _padded(old_person.attendees, ticket_count)
-        ticket_answers = _padded(old_person.seat_answers, ticket_count)
+        attendees = _pad_with_none(old_person.attendees, ticket_count)
+        ticket_answers = _pad_with_none(old_person.seat_answers, ticket_count)
         for index, change in enumerate(body.seats):
             faults += self._change_ticket(f"/seats/{index}", change, access, attendees, ticket_answers)
         new_person.attendees = attendees if any(attendees) else []
@@ -482,7 +482,7 @@ class CorrectionOperations:
                 )
             attendees[indexes[0]] = attendee_of(change.attendee)
         if change.answers:
-            merged = _merged_answers(form, answers[indexes[0]] or {}, change.answers)
+            merged = _merge_answers(form, answers[indexes[0]] or {}, change.answers)
             faults += check_texts(f"{pointer}/answers", merged)
             answers[indexes[0]] = merged or None
         return faults
@@ -497,20 +497,20 @@ def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:
     if body.id != shown.id:
         raise invalid_body(FieldFault("/id", "wrong_value", {"expected": shown.id}))
     current = without_read_only(msgspec.to_builtins(shown), ChangeBody, RegistrationOut)
-    edited = _edited(msgspec.to_builtins(body), current)
+    edited = _changed_fields(msgspec.to_builtins(body), current)
     current_tickets = {ticket["number"]: ticket for ticket in current["seats"]}
     edited["seats"] = [
         change | {"number": ticket["number"]}
         for ticket in edited.get("seats", ())
-        if (change := _edited(ticket, current_tickets.get(ticket["number"], {})))
+        if (change := _changed_fields(ticket, current_tickets.get(ticket["number"], {})))
     ]
     return msgspec.convert(edited, ChangeBody)
 
 
-def _edited(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
+def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
     """Return the fields of `sent` that differ from `current`. Answers are compared individually."""
     return {
-        name: _edited(value, current.get(name, {}))
+        name: _changed_fields(value, current.get(name, {}))
         if name == "answers" and isinstance(value, dict)
         else value
         for name, value in sent.items()
@@ -571,11 +571,11 @@ def _blocks_change(fault: FieldFault, form: Form, changed: Collection[str]) -> b
     )
 
 
-def _merged_answers(
+def _merge_answers(
     form: Form, original: Mapping[str, FormAnswer], changes: Mapping[str, FormAnswer | None]
 ) -> dict[str, FormAnswer]:
     """Merge the changes into the answers, and drop answers to conditional questions that no longer apply."""
-    merged = _merged(original, changes)
+    merged = _merge_patch(original, changes)
     obsolete = skipped_questions(form.questions, merged) - skipped_questions(form.questions, original)
     return {key: answer for key, answer in merged.items() if key in changes or key not in obsolete}
 
@@ -589,7 +589,7 @@ def _check_form(
     seat_answers: list[dict[str, FormAnswer] | None],
 ) -> list[FieldFault]:
     """Validate the answers against the current form. One ticket's missing answer does not block another's."""
-    old_ticket_answers = _padded(old_person.seat_answers, len(registration.seats))
+    old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.seats))
     ticket_answers: list[dict[str, FormAnswer]] = []
     ticket_types, changed_keys = [], {"": [*body.answers]}
     for index, ticket in enumerate(registration.seats):
@@ -643,12 +643,12 @@ def chosen_keys(answer_sets: Iterable[Mapping[str, FormAnswer] | None]) -> set[s
     return keys
 
 
-def _merged(original: Mapping[str, V], changes: Mapping[str, V | None]) -> dict[str, V]:
+def _merge_patch(original: Mapping[str, V], changes: Mapping[str, V | None]) -> dict[str, V]:
     merged: dict[str, V | None] = {**original, **changes}
     return {key: value for key, value in merged.items() if value is not None}
 
 
-def _padded(items: list[V | None], count: int) -> list[V | None]:
+def _pad_with_none(items: list[V | None], count: int) -> list[V | None]:
     return [*items[:count], *([None] * (count - len(items)))]
 
 

@@ -371,9 +371,11 @@ class PeopleIndex:
                     index.report.add(registration, report_answers)
                 text, answers = (
                     _search_text(registration, data),
-                    tuple(_interned(_answers_of(registration, data))),
+                    tuple(_fold_and_intern(_answers_of(registration, data))),
                 )
-                metadata = () if data.person is None else tuple(_interned(data.person.metadata.items()))
+                metadata = (
+                    () if data.person is None else tuple(_fold_and_intern(data.person.metadata.items()))
+                )
                 entry = index.entries[registration.id] = _IndexEntry(
                     registration,
                     text,
@@ -425,7 +427,7 @@ def _has_value(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:
     return (key, text) in pairs if text else all(other_key != key for other_key, _ in pairs)
 
 
-def _interned(pairs: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+def _fold_and_intern(pairs: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
     """Yield the pairs with their texts folded, and all strings interned to save memory."""
     for key, text in pairs:
         yield sys.intern(key), sys.intern(fold_name(text.strip()))

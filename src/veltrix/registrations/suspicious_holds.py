@@ -40,14 +40,14 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
     groups = []
     for group_orders in by_mailbox.values():
         if _reaches_threshold(group_orders, min(ticket_threshold, limits.SUSPICIOUS_MAILBOX_SEATS)):
-            groups.append(_group("mailbox", group_orders))
+            groups.append(_build_group("mailbox", group_orders))
             continue
         for registration in group_orders:
             if registration.origin is not UNSET and can_be_asked_to_confirm(registration):
                 by_network[registration.origin.network].append(registration)
     for network, group_orders in by_network.items():
         if _reaches_threshold(group_orders, ticket_threshold) and len(group_orders) > len(verified[network]):
-            groups.append(_group("network", group_orders))
+            groups.append(_build_group("network", group_orders))
     return sorted(groups, key=lambda group: -group.seats)
 
 
@@ -60,6 +60,6 @@ def _reaches_threshold(orders: list[Registration], min_tickets: float) -> bool:
     return len(orders) >= limits.SUSPICIOUS_ORDERS and _ticket_count(orders) >= min_tickets
 
 
-def _group(reason: str, orders: list[Registration]) -> SuspiciousGroup:
+def _build_group(reason: str, orders: list[Registration]) -> SuspiciousGroup:
     ids = frozenset(order.id for order in orders)
     return SuspiciousGroup(f"{reason}-{min(ids)}", reason, ids, _ticket_count(orders))

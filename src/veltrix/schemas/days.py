@@ -132,7 +132,7 @@ def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[Fie
     """Parse the days of a request. Existing days keep the fields that a request cannot set."""
     entries = _expand(body, zone, faults) if isinstance(body, DayRuleIn) else body
     known, days = {day.key: day for day in current}, []
-    for index, (entry, key) in enumerate(zip(entries, _keys(entries, current), strict=True)):
+    for index, (entry, key) in enumerate(zip(entries, _assign_keys(entries, current), strict=True)):
         day = known.get(key) or Day(key, "", "")
         if entry.cancelled != day.cancelled and isinstance(body, list):
             faults.append(FieldFault(f"/days/{index}/cancelled", "day_cancelled_fixed"))
@@ -140,7 +140,7 @@ def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[Fie
     return tuple(days)
 
 
-def _keys(entries: Sequence[DayIn], current: Sequence[Day]) -> list[str]:
+def _assign_keys(entries: Sequence[DayIn], current: Sequence[Day]) -> list[str]:
     """Return a key for each requested day.
 
     A day without a key takes the key of the existing day with the same date. Failing that, it reuses the key

@@ -18,8 +18,8 @@ def check_plausible(spec: EventSpec, now_ms: int, current: EventSpec | None = No
 
     Only requests are checked: the decider once accepted such events, so a replay must accept them too.
     """
-    existing_faults = [] if current is None else list(_implausible(current, now_ms))
-    return [fault for fault in _implausible(spec, now_ms) if fault not in existing_faults]
+    existing_faults = [] if current is None else list(_find_likely_mistakes(current, now_ms))
+    return [fault for fault in _find_likely_mistakes(spec, now_ms) if fault not in existing_faults]
 
 
 def is_skipped_time(local: str, zone: str) -> bool:
@@ -27,7 +27,7 @@ def is_skipped_time(local: str, zone: str) -> bool:
     return moment.timestamp() > moment.replace(fold=1).timestamp()  # true only for skipped times (PEP 495)
 
 
-def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
+def _find_likely_mistakes(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     times = {} if spec.days else {"/starts_at": spec.starts_local, "/ends_at": spec.ends_local}
     for index, day in enumerate(spec.days):
         times |= {f"/days/{index}/starts_at": day.starts_local, f"/days/{index}/ends_at": day.ends_local}

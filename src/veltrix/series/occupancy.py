@@ -36,10 +36,10 @@ def occupancy_of(view: EventView) -> Occupancy:
     pool_keys = set(counted_pools([ticket_type.pools for ticket_type in ticket_types]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
     capacity, taken, free = (sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields)
-    return Occupancy(capacity, taken, _limited_by_entry_times(view, ticket_types, free))
+    return Occupancy(capacity, taken, _cap_by_entry_slots(view, ticket_types, free))
 
 
-def _limited_by_entry_times(view: EventView, ticket_types: Sequence[TicketType], free: int) -> int:
+def _cap_by_entry_slots(view: EventView, ticket_types: Sequence[TicketType], free: int) -> int:
     """Cap `free` at the capacity left in the entry time slots, unless one of the ticket types needs no
     slot.
     """
@@ -65,7 +65,7 @@ def free_seats_for(view: EventView, ticket: str) -> int:
         (min((free.get(key, 0) for key in step.pools), default=limits.CAPACITY_MAX) for step in steps),
         default=0,
     )
-    return _limited_by_entry_times(view, steps, max_free)
+    return _cap_by_entry_slots(view, steps, max_free)
 
 
 def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:

@@ -125,7 +125,7 @@ class SeriesOperations:
         if await self._store.records.get(organizer, series_id) is None:
             await self._add(organizer, series_id, body)
         record = await self._store.find(organizer, series_id)
-        return created_response(self._out(record), f"/v1/series/{series_id}")
+        return created_response(self._to_response(record), f"/v1/series/{series_id}")
 
     async def _add(self, organizer: str, series_id: str, body: SeriesIn) -> None:
         view = await self._queries.event(body.event) if is_id(EVENT, body.event) else None
@@ -148,7 +148,7 @@ class SeriesOperations:
             new_recurrence(spec.starts_local[: len("2031-03-18T19:00")], spec.time_zone, body), spec.time_zone
         )
         _validate_course(calendar, spec.time_zone, only_together=body.only_together)
-        await self._require_upgrade(calendar)
+        await self._require_recurrence_support(calendar)
         source_event = event_out(event, "", full=True, hashes=(await self._event_cache.find(event.id)).hashes)
         series = Series(
             template=copy_request_body(msgspec.to_builtins(source_event), body.codes),
@@ -169,7 +169,7 @@ class SeriesOperations:
         if added:
             await self._generator.reconcile(record)
 
-    async def _require_upgrade(self, calendar: Recurrence) -> None:
+    async def _require_recurrence_support(self, calendar: Recurrence) -> None:
         """Raise `Problem` if older releases cannot read the recurrence rule and the upgrade is not
         complete.
         """
@@ -195,7 +195,7 @@ class SeriesOperations:
     )
     async def list_series(self, key: ApiKey) -> SeriesPage:
         records = [record for record in await self._store.list_all(key.organizer) if key.sees(record.id)]
-        return SeriesPage([self._out(record) for record in records])
+        return SeriesPage([self._to_response(record) for record in records])
 
     @Operation(
         "GET",
@@ -209,7 +209,7 @@ class SeriesOperations:
         problems=("unknown_series",),
     )
     async def read(self, organizer: str, series_id: str) -> SeriesOut:
-        return self._out(await self._store.find(organizer, series_id))
+        return self._to_response(await self._store.find(organizer, series_id))
 
     @Operation(
         "PATCH",
@@ -255,7 +255,7 @@ class SeriesOperations:
             return series if after == series else _with_change(after, ChangeKind.SERIES_CHANGED, once)
 
         if "rule" in patch:
-            await self._require_upgrade(
+            await self._require_recurrence_support(
                 changed((await self._store.find(organizer, series_id)).value).calendar
             )
         if patch.get("slug") is not None:
@@ -263,7 +263,7 @@ class SeriesOperations:
             await self._store.slugs.choose(organizer, series_id, slug)
         record = await self._store.update(organizer, series_id, changed, self._lease_end_ms())
         await self._generator.reconcile(record, prune=True)
-        return self._out(await self._store.find(organizer, series_id))
+        return self._to_response(await self._store.find(organizer, series_id))
 
     @Operation(
         "DELETE",
@@ -351,7 +351,7 @@ class SeriesOperations:
     async def _view(self, occurrence: Occurrence) -> EventView | None:
         return await self._queries.event(occurrence.event) if occurrence.event else None
 
-    def _out(self, record: Record[Series]) -> SeriesOut:
+    def _to_response(self, record: Record[Series]) -> SeriesOut:
         return series_out(record, self._settings.current.base_url, self._clock.now_ms())
 
 

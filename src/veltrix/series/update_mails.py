@@ -124,10 +124,10 @@ class SeriesUpdateMails:
                 for occurrence in occurrences
             )
             mail = SeriesCancelledMail(
-                language, title, [_cancelled(occurrence, fmt) for occurrence in occurrences], refunded
+                language, title, [_format_cancelled(occurrence, fmt) for occurrence in occurrences], refunded
             )
         else:
-            changed = [_changed(occurrence, fmt) for occurrence in occurrences]
+            changed = [_format_changed(occurrence, fmt) for occurrence in occurrences]
             mail = SeriesChangedMail(
                 language,
                 title,
@@ -156,7 +156,7 @@ def _moved_slots(occurrence: AttendeeOccurrence) -> Sequence[ScheduleMove]:
     return schedule_moves(event, schedule, event.version) if slots_span(schedule) else ()
 
 
-def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
+def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
     return CancelledOccurrence(
         occurrence.link,
         fmt.when(occurrence.before, occurrence.view.event.spec.time_zone),
@@ -166,7 +166,7 @@ def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccur
     )
 
 
-def _changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrence:
+def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrence:
     spec, payment = occurrence.view.event.spec, occurrence.registration.payment
     offer, full_refund_until, paid_by_other = (
         full_refund_for(spec, occurrence.registration, fmt.now_ms),

@@ -405,7 +405,9 @@ class SeriesUpdates:
         included = set(inclusion.also)
         if inclusion.merge:
             included.update(
-                await self._edited_elsewhere(organizer, params.series, affected, set(params.fields))
+                await self._events_edited_in_other_fields(
+                    organizer, params.series, affected, set(params.fields)
+                )
             )
         return [
             item.date.number
@@ -413,7 +415,7 @@ class SeriesUpdates:
             if params.what is What.CANCEL or not item.by_hand or item.date.event in included
         ]
 
-    async def _edited_elsewhere(
+    async def _events_edited_in_other_fields(
         self, organizer: str, series_id: str, affected: Sequence[AffectedOccurrence], names: AbstractSet[str]
     ) -> list[str]:
         """The events of the occurrences that were edited manually, but not in these fields."""

@@ -16,7 +16,7 @@ from veltrix.observability.diagnosis import (
     EXPLAINED,
     Diagnosis,
     by_partition,
-    diagnosed,
+    collect_diagnoses,
     is_ready,
     of_error,
     partitions_of,
@@ -80,7 +80,7 @@ class ProbeOperations:
     async def ready(self) -> HttpResponse:
         checks = self.checks()
         ready = is_ready(checks | {"partitions_sound": not self._settings.current.halted})
-        health = Health("ready" if ready else "not_ready", checks, diagnosed(checks, self.problems()))
+        health = Health("ready" if ready else "not_ready", checks, collect_diagnoses(checks, self.problems()))
         return json_response(health, 200 if ready else 503)
 
     def checks(self) -> dict[str, bool]:

@@ -46,8 +46,8 @@ from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook, unz
 
 _encoder = msgspec.json.Encoder()
 _SAMPLE_ROWS: Final = 20
-_GUESSED: Final = frozenset({"status", "cancelled", "paid", "price", "quantity", "guests", "order"})
-_SAMPLES: Final = 3
+_GUESSED_FIELDS: Final = frozenset({"status", "cancelled", "paid", "price", "quantity", "guests", "order"})
+_SAMPLES_PER_COLUMN: Final = 3
 _SAMPLE_CHARS: Final = 80
 
 
@@ -91,7 +91,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
                 if field in (None, "categories"):
                     column.unknown_tickets = _unknown_tickets(tickets, filled, fields, index)
                 if field in (None, "status", "cancelled", "paid"):
-                    column.statuses = _statuses(layout, options, filled, index)
+                    column.statuses = _suggest_statuses(layout, options, filled, index)
                 overview.columns.append(column)
     except UnreadableFile as error:
         overview.faults = error.faults
@@ -101,7 +101,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
 def seen_column(heading: list[str], rows: list[list[str]], index: int, field: str | None) -> SeenColumn:
     """Describe a column with sample values, so that the organizer can choose its field."""
     cells = (row[index].strip()[:_SAMPLE_CHARS] for row in rows if index < len(row))
-    samples = list(islice(filter(None, cells), _SAMPLES))
+    samples = list(islice(filter(None, cells), _SAMPLES_PER_COLUMN))
     return SeenColumn(column_letters(index), "".join(heading[index : index + 1]).strip(), samples, field)
 
 
@@ -124,7 +124,7 @@ def _unknown_tickets(
     return [name for name, cells in by_name.items() if tickets.parse(cells)[1]]
 
 
-def _statuses(
+def _suggest_statuses(
     layout: Layout, options: ReadOptions, rows: list[list[str]], index: int
 ) -> dict[str, ChosenStatus | None]:
     """Suggest a status for each value in the column, or return {} if it has too many distinct values."""
@@ -137,14 +137,14 @@ def _statuses(
     }
 
 
-def _fields(
+def _detect_fields(
     headings: HeadingMatcher, heading: list[str], rows: list[list[str]], guess: Guess
 ) -> list[str | None]:
     if guess is Guess.CELLS:
         return guess_fields(headings, heading, rows[: limits.IMPORT_GUESS_ROWS])
     fields = headings.fields(heading, rows[:_SAMPLE_ROWS])
     if guess is Guess.NONE and not recognize_layout(heading).name:
-        return [None if name in _GUESSED else name for name in fields]
+        return [None if name in _GUESSED_FIELDS else name for name in fields]
     return fields
 
 
@@ -162,7 +162,7 @@ def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: Bi
         columns = explicit_mapping(heading, options.columns)
     else:
         people = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
-        fields = _fields(headings, heading, people, options.guess)
+        fields = _detect_fields(headings, heading, people, options.guess)
         columns = headings.map_columns(heading, fields, unnamed, optional=optional, strict=strict)
     file.header_row = skipped_lines + header_index + 1
     file.columns = {heading: name for name, heading in columns.headings.items()}

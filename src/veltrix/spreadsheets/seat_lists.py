@@ -79,19 +79,21 @@ class SeatSheet:
         self.columns = [column for column in seen if column.heading or column.samples]
         is_list = bool({"seat", "count"} & set(fields))
         # Lines that are all much wider than the heading indicate a drawing.
-        if not chosen and (not is_list or all(_filled(cells) > _filled(heading) + 1 for cells in body)):
-            return self._drawn_rows()
+        if not chosen and (
+            not is_list or all(_count_filled(cells) > _count_filled(heading) + 1 for cells in body)
+        ):
+            return self._parse_drawing()
         entries = self._entries(start, heading, fields)
         if not chosen:
             self._resolve_seat_column(entries)
-        return _listed_rows(entries)
+        return _parse_list(entries)
 
     def _heading(self) -> tuple[int, list[str]]:
         """Return the line number and cells of the heading, or `(0, [])` if the best candidate contains
         numbers.
         """
         top = list(self._lines.items())[: limits.SPREADSHEET_HEADER_ROWS_MAX]
-        number, cells = max(top, key=lambda line: (heading_score(line[1]), _filled(line[1]) > 1))
+        number, cells = max(top, key=lambda line: (heading_score(line[1]), _count_filled(line[1]) > 1))
         return (0, []) if any(map(whole_number, cells)) else (number, cells)
 
     def _mark_unused(self, number: int, used: range = range(0)) -> None:
@@ -154,7 +156,7 @@ class SeatSheet:
         if may_be_counts and len({row[:2] for row in rows}) == len(entries):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
 
-    def _drawn_rows(self) -> list[FileRow]:
+    def _parse_drawing(self) -> list[FileRow]:
         """Parse the sheet as a drawing: each line has a row's name and seats, with empty cells as aisles.
 
         A line with a single cell names a section.
@@ -195,7 +197,7 @@ class SeatSheet:
         return rows
 
 
-def _filled(cells: list[str]) -> int:
+def _count_filled(cells: list[str]) -> int:
     return sum(map(bool, cells))
 
 
@@ -219,7 +221,7 @@ def _looks_drawn(row: FileRow) -> bool:
     )
 
 
-def _listed_rows(entries: _Entries) -> list[FileRow]:
+def _parse_list(entries: _Entries) -> list[FileRow]:
     sections: dict[str, dict[str, list[FileSeat]]] = defaultdict(lambda: defaultdict(list))
     counted: Counter[tuple[str, str]] = Counter()
     row_count = len({(entry["section"], entry["row"]) for entry in entries.values()})

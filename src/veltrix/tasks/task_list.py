@@ -72,7 +72,7 @@ def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
     return sorted(by_deadline, key=lambda task: (not task.kind.spec.urgent, task is not first[task.kind]))
 
 
-def _each_refund_once(tasks: list[Task]) -> Iterator[Task]:
+def _deduplicate_refunds(tasks: list[Task]) -> Iterator[Task]:
     """Remove from the owed refunds those that another task already lists as failed."""
     covered = {registration for task in tasks for registration in task.refunds_of}
     for task in tasks:
@@ -207,7 +207,7 @@ class TaskList:
         candidates = await self._organization.find(organizer, views)
         for snapshot in snapshots.values():
             candidates += snapshot.counted + snapshot.polled
-        tasks = {task.id: task for task in _each_refund_once(candidates) if task.count}
+        tasks = {task.id: task for task in _deduplicate_refunds(candidates) if task.count}
         return Listing(
             _by_urgency(tasks.values()),
             {view.event.id: view for view in views},

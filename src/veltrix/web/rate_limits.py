@@ -19,10 +19,10 @@ from veltrix.ports.system import Clock
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 _HOPS_MAX = 20
-_ROUNDING = 1e-6
+_ROUNDING_TOLERANCE = 1e-6
 _IPV6_PREFIX = 64
 _IPV6_SITE_PREFIX = 48
-_MAPPED = "::ffff:"
+_IPV4_MAPPED_PREFIX = "::ffff:"
 
 
 class BucketStore(Protocol):
@@ -140,7 +140,11 @@ class RateLimiter:
     def _wait_s(self, until_full_s: float) -> int:
         """Seconds until a token is available, if the bucket is full again in `until_full_s`."""
         missing_tokens = 1.0 - (self._burst - until_full_s * self._rate_per_s)
-        return max(1, math.ceil(missing_tokens / self._rate_per_s)) if missing_tokens > _ROUNDING else 0
+        return (
+            max(1, math.ceil(missing_tokens / self._rate_per_s))
+            if missing_tokens > _ROUNDING_TOLERANCE
+            else 0
+        )
 
     def _is_trusted(self, address: str) -> bool:
         return is_in_networks(address, self._trusted)
@@ -205,5 +209,9 @@ def bare_address(text: str) -> str:
 
 def _as_ipv4(address: str) -> str:
     """Unwrap an IPv4-mapped IPv6 address, as dual-stack sockets report it. Others are unchanged."""
-    unwrapped = address[len(_MAPPED) :] if address[: len(_MAPPED)].lower() == _MAPPED else ""
+    unwrapped = (
+        address[len(_IPV4_MAPPED_PREFIX) :]
+        if address[: len(_IPV4_MAPPED_PREFIX)].lower() == _IPV4_MAPPED_PREFIX
+        else ""
+    )
     return unwrapped if "." in unwrapped else address

@@ -125,7 +125,7 @@ async def test_repeated_failures_of_one_partition_are_logged_once():
         gateway = platform.service.base.submitter.gateway
         with captured() as lines:
             for _ in range(50):
-                gateway._append_failed("unavailable", 0, Unavailable("no leader"))
+                gateway._record_append_failure("unavailable", 0, Unavailable("no leader"))
                 gateway.appends.record_success(1)
         logged = [(line["message"], line["partition"]) for line in lines]
         assert logged == [("appends_fail", 0)]

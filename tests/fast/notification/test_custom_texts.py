@@ -27,7 +27,7 @@ from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.custom_text_language import TemplateFault, compile_template
-from veltrix.notification.mail.custom_text_language import rendered as said
+from veltrix.notification.mail.custom_text_language import render_custom_template as said
 from veltrix.notification.mail.custom_texts import TEMPLATE_VOCABULARY, CustomText, CustomTextCache, samples
 from veltrix.notification.mail.messages import MessageTexts, message_text
 from veltrix.notification.mail.mime import blank

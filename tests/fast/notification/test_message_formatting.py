@@ -12,7 +12,7 @@ import quopri
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.notification.mail.custom_texts import samples
 from veltrix.notification.mail.messages import message_text
-from veltrix.notification.mail.mime import encoded
+from veltrix.notification.mail.mime import encode_quoted_printable
 from veltrix.ports.notification.previews import Draft
 
 
@@ -25,7 +25,9 @@ def test_markup_and_placeholders_render_in_text_and_html():
     mail = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).rendered(
         next(samples(NoticeKind.MESSAGE))
     )
-    values = {name: encoded(name.upper()) for name in ("name", "link", "seats", "unsubscribe")}
+    values = {
+        name: encode_quoted_printable(name.upper()) for name in ("name", "link", "seats", "unsubscribe")
+    }
     text, html = (quopri.decodestring(part.fill(values).encode()).decode() for part in (mail.text, mail.html))
     assert text.replace("\r", "").startswith(
         "NAME <u>\n\n- Shoes\n- Tickets (LINK)\n\nSEATS\n\n--\nThis message is from the organizer"

@@ -15,7 +15,12 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.notification.mail import mime
-from veltrix.notification.mail.mime import EncodedTemplate, blank, encode_plain_and_html, encoded
+from veltrix.notification.mail.mime import (
+    EncodedTemplate,
+    blank,
+    encode_plain_and_html,
+    encode_quoted_printable,
+)
 
 ANY_TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=300)
 # Text as organizers and templates write it, with line feeds as the only line separator.
@@ -39,7 +44,7 @@ def decoded(quoted: str) -> str:
 def test_filled_template_round_trips_within_the_line_limit(before, value, after):
     before, after = mime.without_blanks(before), mime.without_blanks(after)
     template = EncodedTemplate(f"{before}{blank('value')}{after}")
-    quoted = template.fill({"value": encoded(value)})
+    quoted = template.fill({"value": encode_quoted_printable(value)})
     assert decoded(quoted) == f"{before}{value}{after}"
     assert quoted.isascii()
     lines = quoted.split("\r\n")
@@ -61,7 +66,7 @@ def test_template_lists_its_placeholders_and_requires_all_values():
     template = EncodedTemplate(f"Hello {blank('name')}, {blank('seats')}")
     assert template.blanks == {"name", "seats"}
     with pytest.raises(KeyError):
-        template.fill({"name": encoded("Ada")})
+        template.fill({"name": encode_quoted_printable("Ada")})
 
 
 HOSTILE_NAMES = [
@@ -113,9 +118,9 @@ def test_display_name_round_trips_cleaned_and_truncated(name):
 
 @given(subject=ANY_TEXT)
 def test_subject_round_trips_and_cannot_inject_headers(subject):
-    message = parse_header(mime.unstructured(subject), "Subject")
+    message = parse_header(mime.encode_unstructured(subject), "Subject")
     assert message.keys() == ["Subject"]
-    assert all(len(line) <= 76 for line in f"Subject: {mime.unstructured(subject)}".split("\r\n"))
+    assert all(len(line) <= 76 for line in f"Subject: {mime.encode_unstructured(subject)}".split("\r\n"))
     assert str(message["Subject"]) == mime.clean(subject)
 
 
@@ -135,8 +140,8 @@ def test_clean_keeps_letters_joiners_and_punctuation():
 
 
 def test_only_right_to_left_names_are_wrapped_in_bidi_isolates():
-    assert mime.isolated("עדה") == "\u2068עדה\u2069"
-    assert mime.isolated("Zoë") == "Zoë"
+    assert mime.isolate_right_to_left("עדה") == "\u2068עדה\u2069"
+    assert mime.isolate_right_to_left("Zoë") == "Zoë"
 
 
 @given(raw=st.binary(max_size=500))

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from veltrix.domain import limits
-from veltrix.observability.diagnosis import Diagnosis, by_partition, diagnosed, is_ready, of_error
+from veltrix.observability.diagnosis import Diagnosis, by_partition, collect_diagnoses, is_ready, of_error
 
 
 @pytest.mark.parametrize(
@@ -46,11 +46,11 @@ def test_every_failing_check_is_explained_once():
     """
     checks = {"started": True, "ledger_answers": False, "reply_slot_held": False, "new_check": False}
     diagnoses = [Diagnosis("ledger_answers", "refused for ada@example.org")] * 2
-    reported = diagnosed(checks, diagnoses)
+    reported = collect_diagnoses(checks, diagnoses)
     assert [diagnosis.check for diagnosis in reported] == ["ledger_answers", "reply_slot_held", "new_check"]
     assert reported[0].problem == "refused for [masked]"
     assert all(diagnosis.remedy for diagnosis in reported[1:])
     assert not is_ready(checks)
     assert is_ready({"started": True, "reply_slot_held": False})
     many = [Diagnosis("x", str(number)) for number in range(1_000)]
-    assert len(diagnosed({}, many)) == limits.DIAGNOSES_SHOWN
+    assert len(collect_diagnoses({}, many)) == limits.DIAGNOSES_SHOWN

@@ -100,7 +100,7 @@ async def test_lost_keys_of_records_and_events_are_listed():
 
 async def test_records_that_an_earlier_release_deleted_with_the_answers_are_no_loss(monkeypatch):
     """Release 0.8.0 left these records encrypted with the destroyed key."""
-    monkeypatch.setattr(KeyRotation, "_move_records", AsyncMock())
+    monkeypatch.setattr(KeyRotation, "_reencrypt_records", AsyncMock())
     async with running_platform() as platform:
         await delete_answers(platform, (await register_with_records_under_an_old_key(platform)).event)
         assert await vault_audit(platform).run() == VaultReport(decrypted=1, erased=2)

@@ -9,7 +9,7 @@ from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
-WIDER = """[...document.querySelectorAll("*")].filter((element) => element.scrollWidth > element.clientWidth
+HORIZONTAL_OVERFLOW_SCRIPT = """[...document.querySelectorAll("*")].filter((element) => element.scrollWidth > element.clientWidth
   && (element === document.documentElement || getComputedStyle(element).overflowX === "auto")
   && !element.matches("textarea, .tabs, .who nav, .scroll, .stubs, .attendance"))
   .map((element) => element.outerHTML.slice(0, 200))"""
@@ -29,6 +29,6 @@ async def check_page(tab):
     """Assert that the open page has no accessibility violations, JavaScript errors or horizontal overflow."""
     page_label = await tab.run("location.pathname + ' ' + document.title")
     assert await tab.violations() == [], page_label
-    assert await tab.run(WIDER) == [], page_label
+    assert await tab.run(HORIZONTAL_OVERFLOW_SCRIPT) == [], page_label
     assert await tab.off_screen() == [], page_label
     assert tab.errors == [], page_label

@@ -63,7 +63,7 @@ class TranscriptRunner:
         settings |= {word: "yes" for word in words if word in SWITCHES}
         if verb == "wait":
             self.partition.advance_time(float(arguments[0]) if arguments else float(settings["day"]) * 86_400)
-            return [f"it is {self._clock(self.partition.now_ms)}"]
+            return [f"it is {self._format_elapsed(self.partition.now_ms)}"]
         if verb == "event":
             self.event = self.partition.create(_apply_settings(event_spec(pools=(), categories=()), settings))
             return self._describe_pools()
@@ -101,7 +101,7 @@ class TranscriptRunner:
         )
         if verb == "adopt":
             return self.partition.submit(commands.AdoptRules(int(name)), actor=actor)
-        body = self._body(verb, name, registration, settings)
+        body = self._build_command(verb, name, registration, settings)
         holder = None
         if (
             registration is not None
@@ -111,7 +111,7 @@ class TranscriptRunner:
             holder = int(settings.get("holder", registration.holder))
         return self.partition.submit(body, self.event, actor=actor, holder=holder)
 
-    def _body(
+    def _build_command(
         self, verb: str, name: str, registration: Registration | None, settings: dict[str, Any]
     ) -> Command:
         lifecycle: dict[str, Command] = {
@@ -196,11 +196,12 @@ class TranscriptRunner:
             if ticket.holder > 1:
                 label += f" (holder {ticket.holder})"
             if ticket.checked_in_ms is not None:
-                label += f" (in since {self._clock(ticket.checked_in_ms)})"
+                label += f" (in since {self._format_elapsed(ticket.checked_in_ms)})"
             ticket_labels.append(label if ticket.active else f"{ticket.number} given back")
         line = f"{self._name(registration.id)}: {registration.status}"
         if registration.hold_deadline_ms is not None:
-            line += f" until {self._clock(registration.hold_deadline_ms)} (hold {registration.hold_number})"
+            line += f" until {self._format_elapsed(registration.hold_deadline_ms)}"
+            line += f" (hold {registration.hold_number})"
         if registration.external_ref is not None:
             line += f" by {registration.external_ref}"
         return f"{line}, {', '.join(ticket_labels)}"
@@ -221,7 +222,7 @@ class TranscriptRunner:
             text = text.replace(registration, name)
         return text
 
-    def _clock(self, ms: int) -> str:
+    def _format_elapsed(self, ms: int) -> str:
         return f"{(ms - NOW_MS) / 1000:.10g}s"
 
 

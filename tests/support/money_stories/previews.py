@@ -30,7 +30,7 @@ def _retained(player: Player, *payers: Person) -> int:
     return pot_balance(player.snapshot.entries(*payers or player.world.people), "price", "fee", "undecided")
 
 
-async def _released(player: Player, *payers: Person) -> int:
+async def _observe_released_amount(player: Player, *payers: Person) -> int:
     """Return the amount that became owed or was refunded since the last snapshot."""
     before = _retained(player, *payers)
     for purchase in player.world.purchases:
@@ -60,7 +60,7 @@ async def return_ticket(player: Player, choose: Chooser):
     if not (await player.act(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
         return None
     disputed_before = pot_balance(player.snapshot.entries(before.holder), "disputed")
-    moved, violations = await _released(player, before.holder), []
+    moved, violations = await _observe_released_amount(player, before.holder), []
     moved -= pot_balance(player.snapshot.entries(before.holder), "disputed") - disputed_before
     after = player.snapshot.registration(before.id)
     prices = {seat["number"]: seat["price"] for seat in before.tickets}
@@ -81,7 +81,7 @@ async def refund_day(player: Player, choose: Chooser):
     shown = impact["refund_minor"] + impact["slots_refund_minor"]
     player.narrate(f"The organizer cancels {day}, and refunds {euros(shown)}.")
     response = await player.act(None, f"{path}/days/{day}/cancel", {"refund": True})
-    return compare("cancelling a day", shown * response.ok, await _released(player))
+    return compare("cancelling a day", shown * response.ok, await _observe_released_amount(player))
 
 
 async def cancel_course(player: Player, _choose: Chooser):
@@ -93,7 +93,7 @@ async def cancel_course(player: Player, _choose: Chooser):
     event.cancelled = (await player.require("POST", f"/v1/events/{event.id}/cancel")).ok
     await player.settle()
     shown = await _run_action(player, {"action": "return_money", "from_day": impact["from_day"]})
-    moved = await _released(player)
+    moved = await _observe_released_amount(player)
     suggested = impact["refund_minor"] + impact["unsent_minor"]
     return compare("cancelling a course", suggested, moved) + compare("a job", shown, moved)
 
@@ -110,7 +110,7 @@ async def refund_everybody(player: Player, choose: Chooser):
         f"The organizer refunds everybody {f'{percent} %' if percent else 'their cancelled tickets'}."
     )
     body = {"action": "return_part", "percent": percent} if percent else {"action": "return_money"}
-    return compare(body["action"], await _run_action(player, body), await _released(player))
+    return compare(body["action"], await _run_action(player, body), await _observe_released_amount(player))
 
 
 async def _run_action(player: Player, body: Json) -> int:

@@ -148,13 +148,13 @@ class RestoredShop:
     async def back_up(self):
         """Take and return a backup, restarting the services afterwards."""
         await self.stop()
-        backup = self._copy(ALL_STORES)
+        backup = self._snapshot_stores(ALL_STORES)
         await self.start_again()
         return backup
 
     async def start_again(self):
         """Start new services on what the stopped ones have stored."""
-        self._replace_platform(self._copy(ALL_STORES))
+        self._replace_platform(self._snapshot_stores(ALL_STORES))
         await self.start()
 
     async def restore(self, backup=None, parts=ALL_STORES, *, pauses=False) -> RestoreReport:
@@ -164,7 +164,7 @@ class RestoredShop:
         """
         await self.stop()
         self._replace_platform(
-            self._copy(ALL_STORES) | {name: (backup or {})[name] for name in parts if backup}
+            self._snapshot_stores(ALL_STORES) | {name: (backup or {})[name] for name in parts if backup}
         )
         platform, report, self.double.notices = self.platform, RestoreReport(), []
         coordinator, earlier_requests = MemoryCoordinator(platform._cluster), len(self.double.asked)
@@ -195,7 +195,7 @@ class RestoredShop:
         )
         return session_on(externals, fast_settings(), progress, self._rules_version)
 
-    def _copy(self, parts):
+    def _snapshot_stores(self, parts):
         """Return a deep copy of each named store's attributes.
 
         The clock and the event loop are not copied.

@@ -119,7 +119,6 @@ class MemoryLedger(MemoryQueries):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Record that the facts up to `seq` are published. `times` has (seq, publication time) pairs."""
         self._check_open()
         stored = self._tables.partitions.get(partition)
         if stored is None or stored.head.term != term:

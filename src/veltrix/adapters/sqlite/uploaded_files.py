@@ -46,7 +46,7 @@ def read_parts(directory: Path, organizer: str, about: str) -> dict[str, bytes]:
         return {}
 
 
-def move_out_of_database(directory: Path) -> None:
+def migrate_uploads_to_files(directory: Path) -> None:
     """Move uploads into files from the table, where releases up to 0.9.0 stored them.
 
     After an error, the remaining uploads stay readable in the table.

@@ -218,7 +218,7 @@ class HttpProcesses:
             "bounds": bounds,
             "read": read,
             "call": call,
-            "metrics": self._metrics,
+            "metrics": self._render_metrics,
             "hot_events": hot_events,
         }
 
@@ -248,7 +248,7 @@ class HttpProcesses:
             for child in self._pool.children.values():
                 child.link.send("status", content)
 
-    async def _metrics(self, accept: str) -> tuple[bytes, str]:
+    async def _render_metrics(self, accept: str) -> tuple[bytes, str]:
         """Render the summed metrics of all processes, and return the body and its content type."""
         resources = self._resources.result()
         await asyncio.gather(*(child.refresh_metrics() for child in self._all_children()))

@@ -81,12 +81,12 @@ class OperatorAlerts:
 
         If every destination fails, the heartbeat is skipped, so that the heartbeat service raises the alarm.
         """
-        self._observe()
+        self._update_open_problems()
         if self._stored is None:
             with suppress(PortError, OSError):  # an alert may be about this store
                 self._stored = await self.store.load()
                 self._announced = self._stored | self._announced
-        informed = [await self._inform(name) for name in self.destinations]
+        informed = [await self._send_alerts(name) for name in self.destinations]
         if self._announced != self._stored and self._stored is not None:
             with suppress(PortError, OSError):
                 await self.store.save(self._announced)
@@ -94,7 +94,7 @@ class OperatorAlerts:
         if any(informed) or not informed:
             await self.heartbeat()
 
-    def _observe(self) -> None:
+    def _update_open_problems(self) -> None:
         current = {_identity(problem): problem for problem in self.monitor.diagnose()}
         self._rounds = [*self._rounds, current][-limits.ALERT_ROUNDS :]
         self._open = {key: problem for key, problem in self._open.items() if self._times_seen(key)}
@@ -110,7 +110,7 @@ class OperatorAlerts:
             and not self.monitor.is_unknown(ProblemKind(problem.check))
         )
 
-    async def _inform(self, name: str) -> bool:
+    async def _send_alerts(self, name: str) -> bool:
         """Send new and resolved problems to a destination in one message. Return whether it is up to date."""
         announced = self._announced.get(name, [])
         known = set(map(_identity, announced))

@@ -31,13 +31,13 @@ class StorageChecks:
 
     def by_kind(self) -> Checks:
         return {
-            ProblemKind.DATABASE: self._databases,
-            ProblemKind.BACKUP_FAILED: self._failed_backup,
-            ProblemKind.BACKUP_OLD: self._old_backup,
-            ProblemKind.REPLICA: self._replica,
+            ProblemKind.DATABASE: self._check_databases,
+            ProblemKind.BACKUP_FAILED: self._check_failed_backup,
+            ProblemKind.BACKUP_OLD: self._check_backup_age,
+            ProblemKind.REPLICA: self._check_replica,
         }
 
-    async def _databases(self) -> AsyncIterator[Diagnosis]:
+    async def _check_databases(self) -> AsyncIterator[Diagnosis]:
         began_s = self._clock.monotonic_s()
         if began_s >= self._next_scan_s:
             try:
@@ -52,7 +52,7 @@ class StorageChecks:
             problem, _, remedy = str(damaged(path)).partition("; ")
             yield Diagnosis(ProblemKind.DATABASE, problem, remedy)
 
-    async def _failed_backup(self) -> AsyncIterator[Diagnosis]:
+    async def _check_failed_backup(self) -> AsyncIterator[Diagnosis]:
         with suppress(FileNotFoundError):
             error = (self._directory / FAILED_BACKUP).read_text("utf-8")
             yield Diagnosis(
@@ -61,7 +61,7 @@ class StorageChecks:
                 "remove the cause, and run veltrix backup again, without --no-audit",
             )
 
-    async def _old_backup(self) -> AsyncIterator[Diagnosis]:
+    async def _check_backup_age(self) -> AsyncIterator[Diagnosis]:
         latest = self._directory / LATEST_BACKUP
         with suppress(FileNotFoundError):
             age_s = self._clock.now_ms() / 1000 - latest.stat().st_mtime
@@ -72,7 +72,7 @@ class StorageChecks:
                     f"run veltrix backup each night; if you back up in another way, delete {latest}",
                 )
 
-    async def _replica(self) -> AsyncIterator[Diagnosis]:
+    async def _check_replica(self) -> AsyncIterator[Diagnosis]:
         if (status := Status.load(self._directory)) is None:
             return
         now_ms, cause = self._clock.now_ms(), status.error or "no error"

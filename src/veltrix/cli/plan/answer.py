@@ -107,7 +107,7 @@ def forecast(
 async def _run_prediction(
     config: Config, options: PlanOptions, rehearsed: Path, *, calibrate: bool, keep: bool
 ) -> PlanResult:
-    situation = await _situation(config, options)
+    situation = await _build_situation(config, options)
     with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
         recovery = recovery_in(rehearsed)
     async with documents(config) as store:
@@ -120,7 +120,7 @@ async def _run_prediction(
             if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
                 recovery = saved.recovery  # saved by a run in another working directory
         with _as_usage_error():
-            setup = _what_if(actual_setup, options.setup)
+            setup = _hypothetical_setup(actual_setup, options.setup)
         if keep:
             actual_setup = replace(actual_setup, **{name: getattr(setup, name) for name in saved_fields})
         calibration = replace(
@@ -141,7 +141,7 @@ def _as_usage_error(context: str = "") -> Iterator[None]:
         raise Failure(f"{context}{error}", "", ExitCode.USAGE) from None
 
 
-def _what_if(setup: Setup, options: Mapping[str, Any]) -> Setup:
+def _hypothetical_setup(setup: Setup, options: Mapping[str, Any]) -> Setup:
     """Return the hypothetical setup that results from the options, with dependent fields adjusted."""
     if "mails_per_s" in options:
         setup = replace(setup, mail_budget=UNLIMITED)
@@ -153,7 +153,7 @@ def _what_if(setup: Setup, options: Mapping[str, Any]) -> Setup:
     return replace(setup, **options)
 
 
-async def _situation(config: Config, options: PlanOptions) -> Situation:
+async def _build_situation(config: Config, options: PlanOptions) -> Situation:
     situation, arrival = Situation(people=options.people, seats=0), None
     if options.event is not None or options.like is not None:
         if not store_exists(config, "ledger.db"):

@@ -62,7 +62,7 @@ def top(
         _print(frame, len(names_by_url), as_json=as_json)
         all_ready = all(row["state"] == "ready" for row in frame.services)
         raise typer.Exit(ExitCode.OK if all_ready else ExitCode.NEGATIVE)
-    _live(view, names_by_url, interval)
+    _run_live_view(view, names_by_url, interval)
 
 
 def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dict[str, str]:
@@ -134,7 +134,7 @@ def _print(frame: Frame, count: int, *, as_json: bool) -> None:
     out.print(render_frame(frame, f"Veltrix, {count} process{'es' if count != 1 else ''} at {_clock()}"))
 
 
-def _live(view: View, urls: Collection[str], interval: float) -> None:
+def _run_live_view(view: View, urls: Collection[str], interval: float) -> None:
     """Redraw the view every `interval` seconds until Ctrl-C."""
     from contextlib import suppress
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from veltrix.cli.top.money import money_figures, money_problems
 from veltrix.cli.top.scraping import Page
-from veltrix.observability.diagnosis import Diagnosis, diagnosed, partitions_of
+from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, partitions_of
 
 LATE_S: Final = 10.0
 _DAYS_LEFT: Final = 3
@@ -47,7 +47,9 @@ def _process_problems(page: Page) -> list[Diagnosis]:
         return [Diagnosis("gone", f"the process does not answer: {page.error}", "start it, and read its log")]
     if page.problems is not None:
         return page.problems
-    return diagnosed({check: bool(passes) for check, passes in page.by("veltrix_ready", "check").items()})
+    return collect_diagnoses(
+        {check: bool(passes) for check, passes in page.by("veltrix_ready", "check").items()}
+    )
 
 
 def _unreachable_brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:

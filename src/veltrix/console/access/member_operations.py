@@ -157,7 +157,7 @@ class MemberHandlers:
         # If this request's link exists already, this is a retry and the mail has been sent.
         if body.email and await self._sign_ins.find_valid_link(_link_token(request)) is None:
             await self._mails.invite(invitee, request.language)
-        return created_response(await self._link(request, invitee), f"/v1/members/{invitee.id}")
+        return created_response(await self._create_link(request, invitee), f"/v1/members/{invitee.id}")
 
     @Operation(
         "GET",
@@ -241,9 +241,9 @@ class MemberHandlers:
     )
     async def link(self, request: HttpRequest, _body: NoBody) -> SignInLink:
         """Make a link to hand over."""
-        return await self._link(request, await self._member(request))
+        return await self._create_link(request, await self._member(request))
 
-    async def _link(self, request: HttpRequest, member: Member) -> SignInLink:
+    async def _create_link(self, request: HttpRequest, member: Member) -> SignInLink:
         """Create the member's sign-in link unless it exists, and save the member id for `_replay_link`."""
         request.result, token = member.id, _link_token(request)
         if await self._sign_ins.find_valid_link(token) is None:

@@ -84,7 +84,7 @@ class OpenIdPages:
     @open_page("GET", "/sign-in/openid", "openIdBack", Audience.EVERYBODY)
     async def callback(self, request: HttpRequest) -> HttpResponse:
         """Handle the provider's redirect by signing in or linking the account."""
-        attempt, query = self._attempt(request), lenient_query(request.scope)
+        attempt, query = self._read_attempt(request), lenient_query(request.scope)
         if attempt is None or not hmac.compare_digest(
             attempt.state.encode(), query.get("state", "").encode()
         ):
@@ -158,7 +158,7 @@ class OpenIdPages:
         back_url = f"{self.console.settings.current.base_url}{_PATH}"
         return Request(back_url, attempt.state, attempt.nonce, attempt.verifier)
 
-    def _attempt(self, request: HttpRequest) -> Attempt | None:
+    def _read_attempt(self, request: HttpRequest) -> Attempt | None:
         """The browser's attempt, if it has not expired."""
         try:
             encrypted = bytes.fromhex(cookies_of(request).get(_COOKIE, ""))

@@ -68,7 +68,7 @@ class SignInPages:
     @open_page("POST", "/sign-in", "signInMail", Audience.EVERYBODY)
     async def mail_link(self, request: HttpRequest) -> HttpResponse:
         """Mail a sign-in link. The response does not reveal whether the address belongs to a member."""
-        fields = await self._fields(request)
+        fields = await self._read_form(request)
         email = fields.get("email", "").strip()
         faults = list(check_email("email", email, self.console.settings.current.private_domains))
         try:
@@ -89,7 +89,7 @@ class SignInPages:
     @open_page("POST", "/sign-in/passkey", "signInPasskey", Audience.EVERYBODY)
     async def passkey(self, request: HttpRequest) -> HttpResponse:
         """Sign in with a passkey."""
-        fields = await self._fields(request)
+        fields = await self._read_form(request)
         try:
             member = await self._passkeys.authenticate(fields.get("credential", ""))
         except Problem as problem:
@@ -108,14 +108,14 @@ class SignInPages:
     async def sign_in(self, request: HttpRequest) -> HttpResponse:
         """Consume a sign-in link and start a session. A setup link first creates the owner."""
         sign_ins, token = self.console.sign_ins, request.params["token"]
-        fields = await self._fields(request)
+        fields = await self._read_form(request)
         link = await sign_ins.find_valid_link(token)
         if link is None:
             return await self.link_page(request)
         if self._openid is not None and fields.get("with") == "openid":
             return await self._openid.redirect_to_provider(request, link=token)
         try:
-            member = await self._member(link, fields)
+            member = await self._find_or_create_member(link, fields)
         except Problem as problem:
             return await self._page(request, link=link, problem=problem, fields=fields)
         if member is None or not await sign_ins.use(token):
@@ -131,7 +131,7 @@ class SignInPages:
         response.headers.append(self.console.cookie(COOKIE, "", 0))
         return response
 
-    async def _member(self, link: SignIn, fields: Fields) -> Member | None:
+    async def _find_or_create_member(self, link: SignIn, fields: Fields) -> Member | None:
         """Return the member to sign in, or None if the link and the form do not identify exactly one.
 
         For a setup link, create the first owner from the form. Raises `Problem` if the form is invalid.
@@ -168,7 +168,7 @@ class SignInPages:
         with_events = await self._queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
         return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
 
-    async def _fields(self, request: HttpRequest) -> Fields:
+    async def _read_form(self, request: HttpRequest) -> Fields:
         """Parse the submitted form, rejecting cross-site requests to prevent login CSRF."""
         if request.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
             raise Problem("form_expired")

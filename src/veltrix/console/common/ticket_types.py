@@ -64,10 +64,10 @@ class SteppedTicketType(NamedTuple):
 
 def ticket_types(event: EventOut) -> list[SteppedTicketType]:
     """The tickets of an event, then its extras."""
-    return [*_types(event, extras=False), *_types(event, extras=True)]
+    return [*_group_price_steps(event, extras=False), *_group_price_steps(event, extras=True)]
 
 
-def _types(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
+def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
     """Group the event's admission categories, or its extras, into ticket types with price steps."""
     by_key = {
         ticket_type.key: ticket_type

@@ -97,9 +97,9 @@ def date_fields(fields: Fields) -> list[str]:
     return ["begins", *(name for name in fields if name.startswith("begins."))]
 
 
-def _appointments(form: KindForm, event: _Body) -> Blueprint:
+def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
     """Set up appointments: one time slot per ticket or, if there are hosts, one slot with each host."""
-    opens, closes = (_clock(name, form.text(name)) for name in ("time", "until"))
+    opens, closes = (_parse_time_field(name, form.text(name)) for name in ("time", "until"))
     period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
     minutes, slot_capacity = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
     slot_count, ticket, language = (
@@ -141,7 +141,7 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
     )
 
 
-def _performances(form: KindForm, event: _Body) -> Blueprint:
+def _set_up_performances(form: KindForm, event: _Body) -> Blueprint:
     """Set up performances with an optional reduced price and seating plan. Several dates make a series."""
     filled_date_fields = filter(form.text, date_fields(form.fields))
     first, *later = sorted(set(map(form.local_time, ("begins", *filled_date_fields))))
@@ -191,12 +191,14 @@ def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
     return {"pools": pools, "categories": ticket_types}
 
 
-def _tours(form: KindForm, event: _Body) -> Blueprint:
+def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     """Set up tours as an open-ended series. Several times on a day become entry times of one occurrence."""
     weekdays = [code for number, code in enumerate(DAYS, 1) if form.text(f"weekday.{number}")]
     if not weekdays:
         raise invalid_body(FieldFault("/weekdays", "missing"))
-    times = sorted({_clock("times", text) for text in re.split("[,;]", form.text("times").strip(",;"))})
+    times = sorted(
+        {_parse_time_field("times", text) for text in re.split("[,;]", form.text("times").strip(",;"))}
+    )
     rule, places = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}", form.count("seats", limits.CAPACITY_MAX)
     first = rrulestr(rule, dtstart=datetime.combine(form.first_day, times[0]))[0]
     event |= form.period(first, datetime.combine(first, times[-1]) + form.length)
@@ -210,7 +212,7 @@ def _tours(form: KindForm, event: _Body) -> Blueprint:
     return Blueprint(event, summary, {"rule": rule, "changeable_until": _DATE_CHANGE_H})
 
 
-def _course(form: KindForm, event: _Body) -> Blueprint:
+def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     """Set up a course, using the start and end times as the hours of each day."""
     if form.text("children"):
         event |= _for_children(form, event["languages"])
@@ -247,7 +249,7 @@ def _for_children(form: KindForm, languages: list[str]) -> _Body:
     return settings
 
 
-def _clock(field: str, text: str) -> time:
+def _parse_time_field(field: str, text: str) -> time:
     clock = parse_clock(text.strip())
     if clock is None:
         raise invalid_body(FieldFault(f"/{field}", "no_clock", {"given": text}))
@@ -275,8 +277,10 @@ class EventKind(NamedTuple):
 ONE_EVENT: Final = "event"
 EVENT_KINDS: Final[Mapping[str, EventKind]] = {
     ONE_EVENT: EventKind("calendar", {}, lambda _, event: Blueprint(event)),
-    "appointments": EventKind("clock", {"minutes": "15", "seats": "1"}, _appointments),
-    "performances": EventKind("ticket", {"hall": NEW_HALL, "minutes": "150", "begins.1": ""}, _performances),
-    "tours": EventKind("pin", {"minutes": "90", "seats": "15"}, _tours),
-    "course": EventKind("people", {"meets": "weekdays"}, _course),
+    "appointments": EventKind("clock", {"minutes": "15", "seats": "1"}, _set_up_appointments),
+    "performances": EventKind(
+        "ticket", {"hall": NEW_HALL, "minutes": "150", "begins.1": ""}, _set_up_performances
+    ),
+    "tours": EventKind("pin", {"minutes": "90", "seats": "15"}, _set_up_tours),
+    "course": EventKind("people", {"meets": "weekdays"}, _set_up_course),
 }

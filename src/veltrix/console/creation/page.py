@@ -177,7 +177,7 @@ class NewEventPages:
             ways_to_pay=_ways_to_pay(visitor.text["new_event"]),
             currencies=[(code, code) for code in CURRENCIES],
             faults=faults or {},
-            card=_card(visitor, fields, blueprint.event),
+            card=_build_preview_card(visitor, fields, blueprint.event),
         )
 
 
@@ -225,7 +225,7 @@ class PreviewCard(NamedTuple):
     prices: list[tuple[str, str]]
 
 
-def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCard:
+def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCard:
     fmt, words = visitor.fmt, visitor.text["new_event"]
     when = ""
     with suppress(ValueError, OverflowError):

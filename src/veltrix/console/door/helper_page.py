@@ -67,10 +67,10 @@ class SearchQuery(msgspec.Struct):
     text: Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)]
 
 
-_namesakes = msgspec.json.Decoder(Namesakes)
-_find = msgspec.json.Decoder(SearchQuery)
-_scans = msgspec.json.Decoder(Scans)
-_sale = msgspec.json.Decoder(Sale)
+_namesakes_decoder = msgspec.json.Decoder(Namesakes)
+_search_decoder = msgspec.json.Decoder(SearchQuery)
+_scans_decoder = msgspec.json.Decoder(Scans)
+_sale_decoder = msgspec.json.Decoder(Sale)
 
 
 def _page(method: str, path: str, name: str, open_to: Audience) -> Operation:
@@ -112,7 +112,7 @@ class HelperPages:
     @_page("GET", "/door/{event}/join/{secret}", "joinPage", Audience.HELPER)
     async def join_page(self, request: HttpRequest) -> HttpResponse:
         """The page of a link for helpers, which asks for a name."""
-        return await self._join(request)
+        return await self._render_join_form(request)
 
     @_page("POST", "/door/{event}/join/{secret}", "join", Audience.HELPER)
     async def join(self, request: HttpRequest) -> HttpResponse:
@@ -125,7 +125,7 @@ class HelperPages:
         cached_event = await self._event_cache.find(event)
         link = await access.find_link(cached_event, request.params["secret"])
         if link is None:
-            return await self._join(request)
+            return await self._render_join_form(request)
         existing = await self._devices.helper(request, event) if link.value.series else None
         if existing and (existing.device.value.link, existing.device.value.name) == (link.id, name):
             return self.redirect_to_check_in(event, existing.secret, link.value.until_ms)
@@ -133,7 +133,7 @@ class HelperPages:
         try:
             secret = await access.join(cached_event, link, name, user_agent)
         except Problem as problem:
-            return await self._join(request, name, problem)
+            return await self._render_join_form(request, name, problem)
         return self.redirect_to_check_in(event, secret, link.value.until_ms)
 
     def redirect_to_check_in(self, event: str, secret: str, until_ms: int) -> HttpResponse:
@@ -143,7 +143,7 @@ class HelperPages:
             303, b"", [cookie, (b"location", f"/door/{event}".encode()), *SECURITY_HEADERS], HTML
         )
 
-    async def _join(
+    async def _render_join_form(
         self, request: HttpRequest, name: str = "", problem: Problem | None = None
     ) -> HttpResponse:
         """Render the form that asks for the helper's name and, for a series, the occurrence."""
@@ -229,7 +229,7 @@ class HelperPages:
     async def scans(self, request: HttpRequest) -> HttpResponse:
         """Check tickets in, or undo that."""
         helper = await self._devices.required(request)
-        batch = await request.json(_scans, self.console.settings.current.body_max_bytes)
+        batch = await request.json(_scans_decoder, self.console.settings.current.body_max_bytes)
         return json_response({"results": await self._scanner.scan_all(helper, batch.scans)})
 
     @_request("POST", "find", "find")
@@ -240,7 +240,9 @@ class HelperPages:
         """
         helper = await self._devices.required(request)
         words = (
-            (await request.json(_find, self.console.settings.current.body_max_bytes)).text.casefold().split()
+            (await request.json(_search_decoder, self.console.settings.current.body_max_bytes))
+            .text.casefold()
+            .split()
         )
         path = f"/v1/events/{helper.cached_event.event.id}/registrations"
         page = await self._devices.reader(helper, request).read(
@@ -264,7 +266,7 @@ class HelperPages:
         """
         helper = await self._devices.required(request)
         registration_ids = (
-            await request.json(_namesakes, self.console.settings.current.body_max_bytes)
+            await request.json(_namesakes_decoder, self.console.settings.current.body_max_bytes)
         ).registrations
         reader, hints = self._devices.reader(helper, request), {}
         for registration_id in registration_ids:
@@ -297,7 +299,7 @@ class HelperPages:
         Only cached pages of older releases call this (see `legacy_sales.py`).
         """
         helper = await self._devices.required(request)
-        sale = await request.json(_sale, self.console.settings.current.body_max_bytes)
+        sale = await request.json(_sale_decoder, self.console.settings.current.body_max_bytes)
         if not helper.may_use(sale.list):
             return json_response(Result(sale.scan_id, "not_on_list"))
         body = msgspec.to_builtins(sale)

@@ -44,7 +44,7 @@ class ImportPages:
     @console_page("GET", "/events/{event}/lists/{upload}", "columns", Scope.WRITE)
     async def columns(self, visitor: Visitor) -> HttpResponse:
         """Show the columns with sample cells and suggested fields."""
-        return await self._columns(visitor)
+        return await self._render_mapping_page(visitor)
 
     @console_form("/events/{event}/lists/{upload}", "chooseColumns", Scope.WRITE)
     async def choose(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -65,27 +65,31 @@ class ImportPages:
             body["dates"] = fields["dates"]
         if fields.get("arrangement"):
             body["arrangement"] = fields["arrangement"]
-        uploaded = await _upload(visitor)
+        uploaded = await _read_upload(visitor)
         ticket_column, statuses = _column(uploaded, fields, "categories"), _statuses(uploaded, fields)
         if any(not status.suggested and field not in fields for field, status in statuses.items()):
-            return await self._columns(visitor, fields)  # the page has not asked for these statuses yet
+            return await self._render_mapping_page(
+                visitor, fields
+            )  # the page has not asked for these statuses yet
         if mapped := _mapped_statuses(statuses, fields):
             body["statuses"] = mapped
         unknown = _unknown_tickets(ticket_column)
         if ticket_column and unknown and not ticket_column.field and not unknown.keys() & fields.keys():
-            return await self._columns(visitor, fields)  # the page has not asked for these names yet
+            return await self._render_mapping_page(
+                visitor, fields
+            )  # the page has not asked for these names yet
         choices = {name: fields[field] for field, name in unknown.items() if fields.get(field)}
         if choices:
             body["tickets"] = {name: "" if key == _LEAVE_OUT else key for name, key in choices.items()}
         path = f"/v1/events/{event}/uploads/{upload}/import"
-        with on_problem(self._columns, visitor, fields):
+        with on_problem(self._render_mapping_page, visitor, fields):
             job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
         return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
 
-    async def _columns(
+    async def _render_mapping_page(
         self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
     ) -> HttpResponse:
-        event, upload = await read_event(visitor), await _upload(visitor)
+        event, upload = await read_event(visitor), await _read_upload(visitor)
         required = {f"answers.{question.key}" for question in event.form.questions if question.required}
         if fields is None:
             fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
@@ -112,7 +116,7 @@ class ImportPages:
         )
 
 
-async def _upload(visitor: Visitor) -> UploadOut:
+async def _read_upload(visitor: Visitor) -> UploadOut:
     params = visitor.call.params
     return await visitor.api.read(
         UploadOut, f"/v1/events/{params['event']}/uploads/{quote(params['upload'])}"

@@ -39,7 +39,7 @@ class JobPages:
 
         `action` preselects one; `end_tickets` instead lists the ticket types that can be discontinued.
         """
-        return await self._choose(visitor, {"action": visitor.query.get("action", "")})
+        return await self._render_action_dialog(visitor, {"action": visitor.query.get("action", "")})
 
     @console_form("/events/{event}/actions", "previewBulkAction", Scope.WRITE)
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -55,13 +55,15 @@ class JobPages:
             body["percent"] = parse_count(fields["percent"])
         if action == Action.RETURN_MONEY and fields.get("from_day"):
             body["from_day"] = fields["from_day"]
-        with on_problem(self._choose, visitor, fields):
+        with on_problem(self._render_action_dialog, visitor, fields):
             job = await visitor.api.call(
                 JobOut, "POST", f"/v1/events/{event}/actions", body, key=fields.get("key", "")
             )
         return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
 
-    async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+    async def _render_action_dialog(
+        self, visitor: Visitor, fields: Fields, problem: Problem | None = None
+    ) -> HttpResponse:
         event, selection = await read_event(visitor), selection_of(visitor)
         if fields.get("action") == "end_tickets":
             return visitor.page(

@@ -103,7 +103,7 @@ class _MoneyAlerts:
 
     def all(self) -> Iterator[Alert]:
         due = self._lost_dispute() or self._booking_due() or self._amount_due()
-        for_booking = None if self._failed(self._order.online) else self._booking_refund()
+        for_booking = None if self._failed_refunds(self._order.online) else self._booking_refund()
         yield from filter(None, (due, for_booking or self._refund_due()))
 
     def _format_text(self, name: str, minor: int) -> str:
@@ -112,7 +112,7 @@ class _MoneyAlerts:
     def _money(self, minor: int) -> str:
         return self._visitor.fmt.money(minor, self._payment.currency)
 
-    def _post(self, label: str, action: str, minor: int, **fields: str) -> Action:
+    def _post_action(self, label: str, action: str, minor: int, **fields: str) -> Action:
         """Return a button that posts `action` with an amount in minor currency units."""
         amount = format_amount_input(minor, self._payment.currency, self._visitor.language)
         return Action(self._words[label], post={"action": action, "amount": amount, **fields})
@@ -182,11 +182,13 @@ class _MoneyAlerts:
         owed_minor, promised_minor = refund.refund_minor, refund.refund_minor - refund.keepable_minor
         actions = []
         if refund.undecided:
-            actions.append(self._post("give_online" if refund.online else "grant", "return_all", owed_minor))
+            actions.append(
+                self._post_action("give_online" if refund.online else "grant", "return_all", owed_minor)
+            )
         if refund.keepable_minor:
-            actions.append(self._post("keep", "keep_all", refund.keepable_minor))
+            actions.append(self._post_action("keep", "keep_all", refund.keepable_minor))
         if not refund.online:
-            actions.append(self._post("given_back", "paid_all", owed_minor, refund="1"))
+            actions.append(self._post_action("given_back", "paid_all", owed_minor, refund="1"))
             actions += self._to_refund_file() if promised_minor else ()
         sentences = [words["due_together"], words["online_text" if refund.online else "give_back_text"]]
         if refund.undecided and promised_minor:
@@ -211,10 +213,10 @@ class _MoneyAlerts:
         notes, decisions = list(self._previous_holders()), []
         if retainable_minor:
             decisions = [
-                self._post(
+                self._post_action(
                     "give_online" if is_automatic else "grant", "return", min(refund_minor, undecided_minor)
                 ),
-                self._post("keep", "keep", retainable_minor),
+                self._post_action("keep", "keep", retainable_minor),
             ]
             if promised_minor:
                 notes.insert(0, self._format_text("promised", promised_minor))
@@ -222,10 +224,10 @@ class _MoneyAlerts:
             text = words["online_text" if retainable_minor else "online_soon"]
             return Alert(title, " ".join((text, *notes)), decisions)
         to_file = self._to_refund_file() if retainable_minor < refund_minor else []
-        if self._failed([online for online in self._order.online if online.is_contested]):
+        if self._failed_refunds([online for online in self._order.online if online.is_contested]):
             text = " ".join((words["disputed_text"], *notes))
             return Alert(self._format_text("disputed", refund_minor), text, [*decisions, *to_file], "bad")
-        record = self._post("given_back", "paid", refund_minor, refund="1")
+        record = self._post_action("given_back", "paid", refund_minor, refund="1")
         sentences = notes if retainable_minor else [words["give_back_text"], *notes]
         return Alert(title, " ".join(sentences), [*decisions, record, *to_file])
 
@@ -236,7 +238,9 @@ class _MoneyAlerts:
         one.
         """
         payers = {
-            online.id: refund.owed_to for online in self._order.online for refund in self._failed([online])
+            online.id: refund.owed_to
+            for online in self._order.online
+            for refund in self._failed_refunds([online])
         }
         amounts = Counter[tuple[str | None, str | None]]()
         for money in self._payment.money or ():
@@ -274,9 +278,9 @@ class _MoneyAlerts:
         outstanding.
         """
         sources = {money.source for money in self._payment.money or () if money.give_back_minor}
-        return sources == {"provider"} and not self._failed(self._order.online)
+        return sources == {"provider"} and not self._failed_refunds(self._order.online)
 
-    def _failed(self, online: Sequence[PaymentShown]) -> list[RefundOut]:
+    def _failed_refunds(self, online: Sequence[PaymentShown]) -> list[RefundOut]:
         """The order's online refunds that failed and are still owed."""
         refunds = (refund for payment in online for refund in payment.refunds)
         return [

@@ -105,27 +105,35 @@ def patch_of(fields: Fields, event: _EVENT, offered: tuple[str, ...]) -> Patch:
 def _parse_all(fields: Fields, event: _EVENT) -> Patch:
     body = {name: _setting_value(setting, fields.get(name, "")) for name, setting in SETTINGS.items()}
     places: dict[str, str] = {}
-    for part in (question_rows.questions, programme_rows.items, _details, _rules, _draw, _payment, _unpaid):
+    for part in (
+        question_rows.questions,
+        programme_rows.items,
+        _parse_details,
+        _parse_rules,
+        _parse_draw,
+        _parse_payment,
+        _parse_unpaid_limit,
+    ):
         part_body, part_places = part(fields, event)
         body |= part_body
         places |= part_places
     return Patch(body, places)
 
 
-def _details(fields: Fields, event: _EVENT) -> Patch:
+def _parse_details(fields: Fields, event: _EVENT) -> Patch:
     """Parse the title, description, times, venue and languages."""
     names = ("title", "description", "venue")
     texts = {name: edited_text(event[name], fields.get(name, ""), event) for name in names}
     for name, text in texts.items():
         if text and event[name]:  # a merge patch removes what is null
             text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
-    body = texts | {"time_zone": fields.get("time_zone", ""), **_times(fields, event)}
+    body = texts | {"time_zone": fields.get("time_zone", ""), **_parse_times(fields, event)}
     body["join_url"] = fields.get("join_url", "").strip() or None
     body["languages"] = [language for language in LANGUAGES if fields.get(f"language.{language}")]
     return Patch(body, {"/starts_at": "begins", "/ends_at": "ends"})
 
 
-def _times(fields: Fields, event: _EVENT) -> dict[str, str]:
+def _parse_times(fields: Fields, event: _EVENT) -> dict[str, str]:
     """Parse the start and end.
 
     If only the start was edited and is now at or after the end, keep the duration.
@@ -139,7 +147,7 @@ def _times(fields: Fields, event: _EVENT) -> dict[str, str]:
     return times
 
 
-def _rules(fields: Fields, event: _EVENT) -> Patch:
+def _parse_rules(fields: Fields, event: _EVENT) -> Patch:
     """Parse the sale period, waitlist, refund steps, reminders and answer retention."""
     zone, size = event["time_zone"], fields.get("waitlist", "").strip()
     window = {
@@ -170,7 +178,7 @@ def _winners_days(event: _EVENT) -> int:
     return max(limits.DRAW_PAYMENT_DAYS, int(transfer["days"]) if transfer else 0)
 
 
-def _draw(fields: Fields, event: _EVENT) -> Patch:
+def _parse_draw(fields: Fields, event: _EVENT) -> Patch:
     """Parse the draw settings. An unedited closing time keeps its seconds."""
     zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
     if fields.get("draw_closes") != _local(closes_at, zone):
@@ -184,7 +192,7 @@ def _draw(fields: Fields, event: _EVENT) -> Patch:
     return Patch({"draw": draw if fields.get("draw") else None}, places)
 
 
-def _payment(fields: Fields, event: _EVENT) -> Patch:
+def _parse_payment(fields: Fields, event: _EVENT) -> Patch:
     """Parse the payment methods."""
     current = event["payment"] or {}
     account = {name: fields.get(name, "").strip() for name in ("account_holder", "iban", "bic")}
@@ -199,7 +207,7 @@ def _payment(fields: Fields, event: _EVENT) -> Patch:
     return Patch({"payment": body}, places | {f"/payment/online/{name}": name for name in _HOLDS})
 
 
-def _unpaid(fields: Fields, event: _EVENT) -> Patch:
+def _parse_unpaid_limit(fields: Fields, event: _EVENT) -> Patch:
     limit = _parse_counts(fields, _UNPAID) if fields.get("limits_unpaid") else None
     return Patch({"unpaid_limit": limit}, {f"/unpaid_limit/{name}": name for name in _UNPAID})
 

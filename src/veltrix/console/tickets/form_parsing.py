@@ -103,7 +103,7 @@ class TicketTypesParser:
             return
         self._is_reordered = self._is_reordered or (ticket is not None and row.changed("place"))
         last = self._parse_last_step(row, ticket, extra=extra)
-        steps = self._steps(row, ticket, last)
+        steps = self._parse_earlier_steps(row, ticket, last)
         if steps:
             last["after"] = steps[-1]["key"]
         elif ticket is not None and ticket.steps:
@@ -247,7 +247,7 @@ class TicketTypesParser:
     def _parse_last_step(self, row: Row, ticket: SteppedTicketType | None, *, extra: bool) -> TicketTypeBody:
         """Parse a row into the entry for its last price step."""
         body: TicketTypeBody = (
-            self._new(row, extra=extra) if ticket is None else msgspec.to_builtins(ticket.last)
+            self._create_entry(row, extra=extra) if ticket is None else msgspec.to_builtins(ticket.last)
         )
         zone = self._event.time_zone
         if row.changed("title") or ticket is None:
@@ -283,9 +283,9 @@ class TicketTypesParser:
             self._set_days(row, body)
         if row.text("gone"):
             body |= {"hidden": True, "needs_code": True}
-        return body | self._end(row, body)
+        return body | self._end_of_sale_fields(row, body)
 
-    def _new(self, row: Row, *, extra: bool) -> TicketTypeBody:
+    def _create_entry(self, row: Row, *, extra: bool) -> TicketTypeBody:
         """Create the entry for a new ticket type or extra, with its own pool so that it can be limited
         later.
         """
@@ -323,7 +323,7 @@ class TicketTypesParser:
             body["pools"] = [self._house]
         self._set_area(row, body)
         if ticket is not None and row.changed("seats", "area", "admits"):
-            self._limit(row, ticket.pool, body)
+            self._set_limit(row, ticket.pool, body)
 
     def _set_area(self, row: Row, body: TicketTypeBody) -> None:
         if row.changed("area"):
@@ -346,7 +346,7 @@ class TicketTypesParser:
         elif body["addon_to"]:
             body["addon_to"] = self.updated_references(body["addon_to"]) or ParseFailure("no_ticket_left")
 
-    def _limit(self, row: Row, pool: str, body: TicketTypeBody) -> None:
+    def _set_limit(self, row: Row, pool: str, body: TicketTypeBody) -> None:
         """Set an existing ticket type's limit. After publication, a limit can be resized but not added."""
         if pool:
             self._resize(pool, row, "seats")
@@ -357,7 +357,7 @@ class TicketTypesParser:
         else:
             body["pools"] = ParseFailure("late_limit")
 
-    def _steps(
+    def _parse_earlier_steps(
         self, row: Row, ticket: SteppedTicketType | None, last: TicketTypeBody
     ) -> list[TicketTypeBody]:
         """Parse the price steps before the last one."""
@@ -366,7 +366,7 @@ class TicketTypesParser:
         for step_row in row.rows("s"):
             step = existing.get(step_row.text("key"))
             if step_row.text("until") or step_row.text("sold") or step_row.text("price"):
-                body.append(self._step(row, step_row, step, last))
+                body.append(self._parse_earlier_step(row, step_row, step, last))
             elif step is not None and not self._is_draft:  # it was on sale, and ends now
                 closes_at = step.closes_at if is_over(step.closes_at, self._now_ms) else self._now
                 body.append(msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared(last))
@@ -376,7 +376,7 @@ class TicketTypesParser:
             entry["after"] = before["key"]
         return body
 
-    def _step(
+    def _parse_earlier_step(
         self, row: Row, step_row: Row, step: CategoryOut | None, last: TicketTypeBody
     ) -> TicketTypeBody:
         """Parse an earlier price step, which ends on a date, after a quantity, or both."""
@@ -407,7 +407,7 @@ class TicketTypesParser:
             body["closes_at"] = ParseFailure("no_end")
         self._name_fields(body, step_row, _EARLIER_STEP_FIELDS)
         self._name_fields(body, row, _LAST_STEP_FIELDS)
-        return body | self._end(row, body)
+        return body | self._end_of_sale_fields(row, body)
 
     def _limit_step(
         self, step_row: Row, step: CategoryOut | None, body: TicketTypeBody, last: TicketTypeBody
@@ -430,7 +430,7 @@ class TicketTypesParser:
         if set(pools) != set(body["pools"]):
             body["pools"] = pools
 
-    def _end(self, row: Row, body: TicketTypeBody) -> dict[str, Any]:
+    def _end_of_sale_fields(self, row: Row, body: TicketTypeBody) -> dict[str, Any]:
         """Return the fields that take a price step off sale now, if the form requests that."""
         ends = row.text("gone") or (row.text("off") and row.changed("off"))
         if not ends or is_over(body["closes_at"], self._now_ms):

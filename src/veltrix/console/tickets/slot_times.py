@@ -37,7 +37,7 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
 
     `previous_start` is the local start time of the row being edited, if any.
     """
-    begins, until = _clock(form, "time"), _clock(form, "until")
+    begins, until = _parse_time_field(form, "time"), _parse_time_field(form, "until")
     day = next((day for day in event.days if day.key == form.text("day")), None)
     starts, ends = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))
     first_date = date.fromisoformat(event.starts_at[:10])
@@ -70,7 +70,7 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     )
 
 
-def _clock(form: Row, name: str) -> time:
+def _parse_time_field(form: Row, name: str) -> time:
     if (clock := parse_clock(form.text(name))) is None:
         raise invalid_body(FieldFault(f"/{name}", "no_clock", {"given": form.text(name)}))
     return clock

@@ -58,11 +58,11 @@ def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registr
     return MovedTerms(
         promised_until(best_steps(promised), target.starts_ms()) or UNSET,
         lead_ms or UNSET,
-        tuple(_covering(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
+        tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
     )
 
 
-def _covering(discount: QuantityDiscount, type_pairs: Collection[tuple[str, str]]) -> QuantityDiscount:
+def _extend_discount(discount: QuantityDiscount, type_pairs: Collection[tuple[str, str]]) -> QuantityDiscount:
     """Extend a discount to the rebooked tickets' new types, given as (old key, new key) pairs."""
     added = {new for old, new in type_pairs if old in discount.categories}
     return replace(discount, categories=tuple(sorted(added.union(discount.categories))))

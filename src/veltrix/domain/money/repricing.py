@@ -165,8 +165,8 @@ def reprice_after_return(
         replace(ticket, group_price=UNSET) if ticket.number in returned else ticket for ticket in after.seats
     )
     deductions = _raise_prices(event, after, returned)
-    after.seats = _lowered(after.seats, deductions)
-    return replace(before, seats=_lowered(before.seats, deductions))
+    after.seats = _with_lower_prices(after.seats, deductions)
+    return replace(before, seats=_with_lower_prices(before.seats, deductions))
 
 
 def reprice_after_change(
@@ -176,7 +176,7 @@ def reprice_after_change(
     if old.group_price is UNSET:
         return before
     deductions = _raise_prices(event, after, {old.number: max(0, old.price_minor - new.price_minor)})
-    return replace(before, seats=_lowered(before.seats, deductions))
+    return replace(before, seats=_with_lower_prices(before.seats, deductions))
 
 
 def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]) -> dict[int, int]:
@@ -223,7 +223,7 @@ def _involves_previous_holder(registration: Registration) -> bool:
     )
 
 
-def _lowered(tickets: Iterable[Ticket], amounts: Mapping[int, int]) -> tuple[Ticket, ...]:
+def _with_lower_prices(tickets: Iterable[Ticket], amounts: Mapping[int, int]) -> tuple[Ticket, ...]:
     return tuple(
         replace(ticket, price_minor=ticket.price_minor - amounts.get(ticket.number, 0)) for ticket in tickets
     )

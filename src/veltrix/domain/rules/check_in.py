@@ -67,13 +67,13 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     if body.undo:
         if earlier is None:
             return refused(Refusal.NOT_CHECKED_IN, "the ticket is not checked in here")
-        changed = _undone(ticket, earlier, body)
+        changed = _without_check_in(ticket, earlier, body)
     elif earlier is not None and allowed_times and earlier.times >= allowed_times:
         by_device = f"by {earlier.device} " if earlier.device else ""
         return refused(Refusal.ALREADY_CHECKED_IN, f"checked in {by_device}at {earlier.at_ms}")
     else:
         visits = Visits(key, 1 if earlier is None else earlier.times + 1, at_ms, body.device or "")
-        changed = _checked_in(ticket, visits, body)
+        changed = _with_check_in(ticket, visits, body)
     return _record_scan(context, kind, registration, changed, body)
 
 
@@ -120,7 +120,7 @@ def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Tick
     return registration, ticket
 
 
-def _checked_in(ticket: Ticket, visits: Visits, body: CheckIn) -> Ticket:
+def _with_check_in(ticket: Ticket, visits: Visits, body: CheckIn) -> Ticket:
     first_ms = visits.at_ms if ticket.checked_in_ms is None else ticket.checked_in_ms
     changed = replace(ticket, checked_in_ms=first_ms)
     if body.list_key is not UNSET or visits.device:
@@ -128,7 +128,7 @@ def _checked_in(ticket: Ticket, visits: Visits, body: CheckIn) -> Ticket:
     return changed
 
 
-def _undone(ticket: Ticket, earlier: Visits, body: CheckIn) -> Ticket:
+def _without_check_in(ticket: Ticket, earlier: Visits, body: CheckIn) -> Ticket:
     """Return the ticket with its last check-in on the list removed, or all check-ins if no list is named."""
     visits: tuple[Visits, ...] = ()
     if body.list_key is not UNSET:

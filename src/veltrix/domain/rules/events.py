@@ -343,7 +343,11 @@ def with_changed_day(
     if day is None:
         return Fault("day", "no_choice")
     refund = DayRefund(now_ms, follows_slots)
-    changed = _moved(spec, day, body, now_ms) if isinstance(body, MoveDay) else _cancelled(day, body, refund)
+    changed = (
+        _moved_day(spec, day, body, now_ms)
+        if isinstance(body, MoveDay)
+        else _cancelled_day(day, body, refund)
+    )
     if isinstance(changed, Fault):
         return changed
     if changed == day:
@@ -353,7 +357,7 @@ def with_changed_day(
     return next(iter(check_spec(after)), after)
 
 
-def _moved(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
+def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
     moved, zone = replace(day, starts_local=body.starts_local, ends_local=body.ends_local), spec.time_zone
     if day.cancelled:
         return Fault("starts_local", "day_is_cancelled")
@@ -372,7 +376,7 @@ def _moved(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault
     return replace(moved, moved_from=day.starts_local)
 
 
-def _cancelled(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
+def _cancelled_day(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
     if day.cancelled:
         return day if body.refund == (day.refund is not None) else Fault("refund", "day_refund_decided")
     return replace(day, cancelled=True, refund=refund if body.refund else None)

@@ -100,9 +100,9 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers
         books.rates.setdefault(ticket.number, (ticket.category, rates_of(ticket_type)))
         if ticket.kept_minor is not UNSET:
             _undo_refund_decision(books, ticket)
-        charged_minor = sum(books.charges[claim] for claim in _prices(books, ticket))
+        charged_minor = sum(books.charges[claim] for claim in _price_claims(books, ticket))
         books.raise_price(ticket.number, ticket.price_minor - charged_minor)
-        for claim in _prices(books, ticket):
+        for claim in _price_claims(books, ticket):
             # Also use money that is owed back but belongs to no ticket (number 0).
             late_payments = [
                 (position, amount_minor)
@@ -118,7 +118,7 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers
                 )
 
 
-def _prices(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
+def _price_claims(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
     return [claim for claim in books.charges if (claim.seat, claim.pot) == (ticket.number, Pot.PRICE)]
 
 

@@ -207,7 +207,7 @@ def begin_refund(context: Context, body: BeginRefund) -> Decided:
     if isinstance(parts, Decided):
         return parts
     for part in parts:
-        books.post(_sending(part, body.refund), part.amount_minor)
+        books.post(_sending_position(part, body.refund), part.amount_minor)
     books.refunds[body.refund] = Refund(
         body.refund, RefundStatus.SENDING, body.source, body.reference, context.now_ms, "", parts
     )
@@ -221,7 +221,7 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
-    refund = books.refunds.get(body.refund) or _sent_without_id(
+    refund = books.refunds.get(body.refund) or _claim_sent_refund(
         books, body, body.refund or refund_id(context.envelope.id)
     )
     if refund is None:
@@ -238,7 +238,7 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
         books.refunds[refund.id] = replace_fields(refund, status=body.status, at_ms=context.now_ms)
     for part in refund.parts:
         if refund.status is RefundStatus.SENDING:
-            books.post(_sending(part, refund.id), -part.amount_minor)
+            books.post(_sending_position(part, refund.id), -part.amount_minor)
         if body.status is RefundStatus.CANCELLED and part.pot is Pot.UNDECIDED:
             books.post(position_of(part), part.amount_minor)
         elif body.status is not RefundStatus.SENT:
@@ -268,7 +268,7 @@ def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) ->
     return left_minor >= 0
 
 
-def _sent_without_id(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
+def _claim_sent_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
     """Find the online refund that has now failed but was recorded under another id, and give it `new_id`.
 
     The refund is matched by reference and amount. Older rules merged some refunds, so the failed amount may
@@ -405,7 +405,7 @@ def _sent_reason(body: RecordRefund | EndRefund) -> str:
     return DATE_CHANGED if body.announced else REFUND
 
 
-def _sending(part: Funds, refund: str) -> Position:
+def _sending_position(part: Funds, refund: str) -> Position:
     return position_of(part)._replace(pot=Pot.SENDING, refund=refund)
 
 

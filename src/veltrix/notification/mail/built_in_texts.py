@@ -16,7 +16,7 @@ from markupsafe import escape
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.formatting.formats import NO_BREAK
 from veltrix.formatting.mail_environment import compile_layouts, render_template
-from veltrix.notification.mail.mime import EncodedTemplate, blank, filled
+from veltrix.notification.mail.mime import EncodedTemplate, blank, fill_blanks
 
 _PERSONAL: Final = (
     "name",
@@ -121,9 +121,9 @@ class BuiltInTexts:
         subject, plain, html = rendered
         escaped = {name: escape(value) for name, value in event_values.items()}
         return MailText(
-            filled(subject, event_values).strip(),
-            EncodedTemplate(_plain(filled(plain, event_values))),
-            EncodedTemplate(filled(html, escaped)),
+            fill_blanks(subject, event_values).strip(),
+            EncodedTemplate(_plain(fill_blanks(plain, event_values))),
+            EncodedTemplate(fill_blanks(html, escaped)),
         )
 
 

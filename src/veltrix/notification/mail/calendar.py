@@ -160,7 +160,7 @@ def with_organizer(file: bytes, address: str) -> bytes:
     """Replace the ORGANIZER address of a calendar file, keeping the display name."""
 
     def readdressed(line: re.Match[bytes]) -> bytes:
-        return folded(line[0].replace(b"\r\n ", b"").decode().rpartition("mailto:")[0] + _mailto(address))
+        return fold_line(line[0].replace(b"\r\n ", b"").decode().rpartition("mailto:")[0] + _mailto(address))
 
     return _ORGANIZER.sub(readdressed, file)
 
@@ -175,7 +175,7 @@ def _identity(uid: str, sequence: int, stamp_ms: int) -> bytes:
 
 
 def _attendee(name: str, email: str) -> bytes:
-    return folded(
+    return fold_line(
         f'ATTENDEE;CN="{_parameter(name)}";CUTYPE=INDIVIDUAL;ROLE=REQ-PARTICIPANT;'
         f"PARTSTAT=ACCEPTED;RSVP=FALSE:{_mailto(email)}"
     )
@@ -216,7 +216,7 @@ def _cached_event_lines(
     return before, after
 
 
-def folded(line: str) -> bytes:
+def fold_line(line: str) -> bytes:
     """Fold a content line at 75 bytes without splitting a character, and append CRLF."""
     raw = line.encode("utf-8", "replace")
     if len(raw) <= _LINE_BYTES:

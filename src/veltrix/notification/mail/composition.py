@@ -80,7 +80,7 @@ def personal_headers(
 def common_headers(subject: str, language: str) -> str:
     """The headers that are the same for all recipients of a text."""
     return (
-        f"Subject: {mime.unstructured(subject)}\r\n"
+        f"Subject: {mime.encode_unstructured(subject)}\r\n"
         f"Auto-Submitted: auto-generated\r\n"
         f"X-Auto-Response-Suppress: OOF, AutoReply\r\n"
         f"Content-Language: {language}\r\n"

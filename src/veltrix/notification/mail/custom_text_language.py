@@ -107,7 +107,7 @@ def _with_open_comments_as_text(environment: ImmutableSandboxedEnvironment, sour
     return source
 
 
-def rendered(field: str, template: Template, values: Mapping[str, Any]) -> str:
+def render_custom_template(field: str, template: Template, values: Mapping[str, Any]) -> str:
     """Render a template with these values. Raises `TemplateFault`."""
     try:
         output = template.render(values)

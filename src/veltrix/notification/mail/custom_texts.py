@@ -27,7 +27,7 @@ from veltrix.notification.mail.custom_text_language import (
     TemplateFault,
     Vocabulary,
     compile_template,
-    rendered,
+    render_custom_template,
     variables_in,
 )
 from veltrix.notification.mail.mime import CLOSE, OPEN, EncodedTemplate, blank, clean
@@ -169,20 +169,22 @@ class CustomText:
 
     def with_blanks(self, values: Mapping[str, Any]) -> tuple[str, str, str]:
         """The subject, plain text and HTML, with blanks for the personal values."""
-        subject = clean(rendered("subject", self._subject, values))
+        subject = clean(render_custom_template("subject", self._subject, values))
         if not subject:
             raise TemplateFault("subject", "subject_empty")
         if len(subject) > limits.TEXT_MAX_CHARS * 2:
             raise TemplateFault("subject", "subject_long", count=len(subject))
         blanks = {name: blank(name) for name in TEMPLATE_VOCABULARY.personal}
-        text = sanitize_multiline(rendered("text", self._text, {**values, **blanks})).replace(NO_BREAK, " ")
+        text = sanitize_multiline(render_custom_template("text", self._text, {**values, **blanks})).replace(
+            NO_BREAK, " "
+        )
         if self.draft.kind == NoticeKind.MESSAGE and self._html is None:
-            text, html = _formatted(text, _brand(values))
+            text, html = _render_markdown(text, _brand(values))
         elif self._html is None:
-            html = _page(escape(text), _brand(values))
+            html = _text_to_html_page(escape(text), _brand(values))
         else:
             marked = {name: Markup(placeholder) for name, placeholder in blanks.items()}  # noqa: S704 - a fixed text
-            html = rendered("html", self._html, {**values, **marked})
+            html = render_custom_template("html", self._html, {**values, **marked})
         if self._html is None and is_right_to_left(self.draft.text):
             html = _BLOCK_TAG.sub(r'\g<0> dir="auto"', html)
         return subject, _with_final_newline(text), _with_final_newline(html)
@@ -193,8 +195,12 @@ class CustomText:
         Of the personal values, only name and link are set.
         """
         personal = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "") | {"name": blank("name"), "link": link}
-        html = markdown_to_html(sanitize_multiline(rendered("text", self._text, {**values, **personal})))
-        return clean(rendered("subject", self._subject, values)), html.replace(blank("name"), name)
+        html = markdown_to_html(
+            sanitize_multiline(render_custom_template("text", self._text, {**values, **personal}))
+        )
+        return clean(render_custom_template("subject", self._subject, values)), html.replace(
+            blank("name"), name
+        )
 
 
 class CustomTextCache:
@@ -371,7 +377,7 @@ def _brand(values: Mapping[str, Any]) -> str:
     return _LOGO.format(*(escape(str(values[name])) for name in names))
 
 
-def _formatted(source: str, brand: str) -> tuple[str, str]:
+def _render_markdown(source: str, brand: str) -> tuple[str, str]:
     """Render a Markdown message as plain text and as HTML."""
     source = _URL_BLANK.sub(r"https://\g<0>", source)  # so that Markdown treats these blanks as URLs
     parts = [str(markdown_to_html(part)) for part in source.split(blank("seats"))]
@@ -382,19 +388,19 @@ def _formatted(source: str, brand: str) -> tuple[str, str]:
     return text, _PAGE.format(brand + _SCHEME_OF_BLANK.sub("", html))
 
 
-def _page(text: str, brand: str) -> str:
+def _text_to_html_page(text: str, brand: str) -> str:
     """Convert escaped plain text to an HTML page with the brand, paragraphs, links and the ticket table."""
     blocks = [brand] if brand else []
     for paragraph in re.split(r"\n[ \t]*\n", text.strip()):
         before, tickets_blank, after = paragraph.partition(blank("seats"))
-        blocks += _lines(before)
+        blocks += _html_paragraph(before)
         if tickets_blank:
             blocks.append(_TABLE.format(tickets_blank))
-        blocks += _lines(after)
+        blocks += _html_paragraph(after)
     return _PAGE.format("\n".join(blocks))
 
 
-def _lines(text: str) -> list[str]:
+def _html_paragraph(text: str) -> list[str]:
     lines = "<br>\n".join(text.strip().split("\n"))
     for url, link in _LINKS.items():
         lines = lines.replace(url, link)

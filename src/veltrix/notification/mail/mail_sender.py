@@ -78,11 +78,11 @@ class MailSender:
         loaded = await self._load(correctly_routed)
         contents = [loaded.get(notice.id, requeue) for notice in notices]
         hashes = list(map(self._address_hashes, notices, contents))
-        suppressed = await self._suppressed(notices, contents, hashes)
+        suppressed = await self._suppression_reasons(notices, contents, hashes)
         return [
             partial(NoMessage, NoticeStatus.SUPPRESSED, reason)
             if reason is not None
-            else partial(self._message, content, account, addresses[0] if addresses else "")
+            else partial(self._build_message, content, account, addresses[0] if addresses else "")
             for content, account, addresses, reason in zip(
                 contents, accounts, hashes, suppressed, strict=True
             )
@@ -108,11 +108,13 @@ class MailSender:
         await self.renderer.brandings.prepare(notices)
         loaded = iter(await self.data_loader.load(to_render))
         return {
-            claim.notice.id: await self._open(claim.notice) if claim.notice.is_direct else next(loaded)
+            claim.notice.id: await self._decrypt_direct_mail(claim.notice)
+            if claim.notice.is_direct
+            else next(loaded)
             for claim in claimed
         }
 
-    async def _open(self, notice: Notice) -> Mail | NoMessage:
+    async def _decrypt_direct_mail(self, notice: Notice) -> Mail | NoMessage:
         return await open_direct_mail(
             self.stores.notification_settings,
             self.stores.secret_key,
@@ -120,7 +122,7 @@ class MailSender:
             self.renderer.envelope_sender(notice.id),
         )
 
-    def _message(
+    def _build_message(
         self, content: _Content, account: MailAccount | None, address: str
     ) -> PreparedMessage | NoMessage:
         if isinstance(content, NoticeData):
@@ -179,7 +181,7 @@ class MailSender:
             return []
         return [self._hashes.of(notice.organizer, form) for form in stored_email_forms(email)]
 
-    async def _suppressed(
+    async def _suppression_reasons(
         self, notices: Sequence[Notice], contents: Sequence[_Content], hashes: Sequence[list[str]]
     ) -> list[str | None]:
         """Return the reason why each notice is suppressed, or None if it may be sent."""
@@ -199,12 +201,14 @@ class MailSender:
         return [
             _BOUNCED
             if pairs and pairs[0] in bounced
-            else _why_suppressed(await _categories(stores, pairs, suppressed, content), notice.kind)
+            else _why_suppressed(
+                await _suppressed_categories(stores, pairs, suppressed, content), notice.kind
+            )
             for pairs, notice, content in zip(pairs_per_notice, notices, contents, strict=True)
         ]
 
 
-async def _categories(
+async def _suppressed_categories(
     stores: NotificationStores,
     pairs: Sequence[tuple[str, str]],
     suppressed: Mapping[tuple[str, str], frozenset[str]],

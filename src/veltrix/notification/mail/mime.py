@@ -44,7 +44,7 @@ Encoded = tuple[str, int, int | None]
 NOTHING: Final[Encoded] = ("", 0, None)
 
 
-def encoded(text: str) -> Encoded:
+def encode_quoted_printable(text: str) -> Encoded:
     """Encode text as quoted-printable, converting all line endings to CRLF."""
     if not text:
         return NOTHING
@@ -54,10 +54,10 @@ def encoded(text: str) -> Encoded:
     if text.endswith(("\n", "\r")):
         lines += "\r\n"
     raw = binascii.b2a_qp(lines.encode(), istext=True).decode("ascii")
-    return _breakable(measured(raw.replace("\r\n", "\n").replace("\n", "\r\n")))
+    return _reserve_soft_break(measure_lines(raw.replace("\r\n", "\n").replace("\n", "\r\n")))
 
 
-def measured(text: str) -> Encoded:
+def measure_lines(text: str) -> Encoded:
     """Wrap quoted-printable text in an `Encoded` tuple by measuring its first and last line."""
     end = text.find("\r\n")
     if end < 0:
@@ -65,20 +65,20 @@ def measured(text: str) -> Encoded:
     return text, end, len(text) - text.rfind("\r\n") - 2
 
 
-def _breakable(value: Encoded) -> Encoded:
+def _reserve_soft_break(value: Encoded) -> Encoded:
     """Leaves space for a soft break at the end, because the encoder may fill the last line completely."""
     text, first, last = value
     if (first if last is None else last) < LINE_MAX_CHARS:
         return value
     # Keep a final escape sequence (`=XX`) in one piece.
     split_at = -3 if text[-3] == "=" else -1
-    return measured(f"{text[:split_at]}{SOFT_BREAK}{text[split_at:]}")
+    return measure_lines(f"{text[:split_at]}{SOFT_BREAK}{text[split_at:]}")
 
 
 @lru_cache(maxsize=512)
 def _literal(text: str) -> Encoded:
     """Encode a literal part of a template. The temporary "x" keeps a trailing space from being escaped."""
-    return measured(encoded(text + "x")[0][:-1]) if text else NOTHING
+    return measure_lines(encode_quoted_printable(text + "x")[0][:-1]) if text else NOTHING
 
 
 def encode_plain_and_html(text: str, plain: str | None = None) -> tuple[Encoded, Encoded]:
@@ -91,7 +91,7 @@ def encode_plain_and_html(text: str, plain: str | None = None) -> tuple[Encoded,
     if _SAME_IN_BOTH.fullmatch(text):
         same = text, len(text), None
         return same, same
-    return encoded(text if plain is None else plain), encoded(escape(text))
+    return encode_quoted_printable(text if plain is None else plain), encode_quoted_printable(escape(text))
 
 
 class EncodedTemplate:
@@ -130,7 +130,7 @@ def blank(name: str) -> str:
     return f"{OPEN}{name}{CLOSE}"
 
 
-def filled(text: str, values: Mapping[str, str]) -> str:
+def fill_blanks(text: str, values: Mapping[str, str]) -> str:
     """Replace the blanks that are named in `values`, and leave the other blanks in place."""
     return _BLANK.sub(lambda match: values.get(match[1], match[0]), text)
 
@@ -150,7 +150,7 @@ def clean(text: str) -> str:
     return " ".join(composed(sanitize_line(composed(without_blanks(text)))).split())
 
 
-def isolated(text: str) -> str:
+def isolate_right_to_left(text: str) -> str:
     """Wrap right-to-left text in Unicode isolates, so that it does not reorder the rest of its line."""
     return f"\u2068{text}\u2069" if is_right_to_left(text) else text
 
@@ -187,7 +187,7 @@ def encoded_words(text: str) -> str:
     return "\r\n ".join(words)
 
 
-def unstructured(text: str) -> str:
+def encode_unstructured(text: str) -> str:
     """Encode an unstructured header value, such as a subject. Short ASCII text needs no encoding."""
     text = clean(text)
     if text.isascii() and len(text) <= 60 and "=?" not in text:

@@ -471,13 +471,13 @@ class PreparedTemplate:
                 tickets if self._is_custom else payment, personal.missing_files, personal.link
             )
         if self.layout.seats and self._is_custom:
-            self._all_lines(tickets, personal, pictures)
+            self._add_custom_text_lines(tickets, personal, pictures)
         elif self.layout.seats:
-            self._short_lines(payment, tickets, personal, pictures)
+            self._add_built_in_text_lines(payment, tickets, personal, pictures)
         plain["payment"], html["payment"] = payment.encoded()
         plain["seats"], html["seats"] = tickets.encoded()
         plain["amount"], html["amount"] = encode_plain_and_html(amount, amount.replace(NO_BREAK, " "))
-        plain["name"], html["name"] = encode_plain_and_html(name, mime.isolated(name))
+        plain["name"], html["name"] = encode_plain_and_html(name, mime.isolate_right_to_left(name))
         plain["link"], html["link"] = encode_plain_and_html(personal.link)
         plain["unsubscribe"], html["unsubscribe"] = encode_plain_and_html(personal.unsubscribe)
         plain["giver"] = html["giver"] = plain["earlier"] = html["earlier"] = mime.NOTHING
@@ -489,13 +489,13 @@ class PreparedTemplate:
             plain["earlier"], html["earlier"] = encode_plain_and_html(personal.earlier)
         if personal.giver:
             giver = clean(personal.giver)
-            plain["giver"], html["giver"] = encode_plain_and_html(giver, mime.isolated(giver))
+            plain["giver"], html["giver"] = encode_plain_and_html(giver, mime.isolate_right_to_left(giver))
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
         plain["deadline"], html["deadline"] = encode_plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
         headers, subject = self._headers, self._text.subject
         # The subject still contains a blank, for the recipient's amount.
         if mime.OPEN in subject:
-            headers = common_headers(mime.filled(subject, {"amount": amount}), self._text_language)
+            headers = common_headers(mime.fill_blanks(subject, {"amount": amount}), self._text_language)
         to, unsubscribe = mime.mailbox(name, personal.email), personal.unsubscribe if self._optional else ""
         return compose(
             personal_headers(self._sender, to, personal.notice, personal.created_ms, unsubscribe) + headers,
@@ -551,7 +551,7 @@ class PreparedTemplate:
             return format_local_datetime(format_iso_local(at_ms, spec.time_zone)[:16], self.language)
         return event_deadline(at_ms, spec, self._fmt)
 
-    def _all_lines(self, lines: Lines, personal: PersonalValues, pictures: list[str]) -> None:
+    def _add_custom_text_lines(self, lines: Lines, personal: PersonalValues, pictures: list[str]) -> None:
         """Add the lines of the `seats` variable of custom templates: tickets, sums, payment and invoices."""
         balance = personal.balance
         if self._join_url:
@@ -564,7 +564,9 @@ class PreparedTemplate:
             self._lines.costs(lines, personal.seats)
         self._lines.files(lines, personal.files, personal.file_urls)
 
-    def _short_lines(self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]) -> None:
+    def _add_built_in_text_lines(
+        self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]
+    ) -> None:
         """Add the lines that the built-in text shows above and below its button."""
         layout, balance, tickets = self.layout, personal.balance, personal.seats
         if balance is not None and balance.hides_prices:

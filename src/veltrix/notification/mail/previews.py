@@ -50,7 +50,7 @@ from veltrix.notification.mail.custom_texts import (
     status_of,
 )
 from veltrix.notification.mail.messages import MessageTexts, message_text
-from veltrix.notification.mail.mime import clean, encoded, filled
+from veltrix.notification.mail.mime import clean, encode_quoted_printable, fill_blanks
 from veltrix.notification.mail.prepared_template import (
     Details,
     PersonalValues,
@@ -73,7 +73,7 @@ _EVENT: Final = "evt_00000000000000000000000000000000"
 _SAMPLE_SIGNER: Final = Signer(b"a key that opens no door at all.")
 _TICKET: Final = _SAMPLE_SIGNER.ticket(_EVENT, 1, 1)
 _SAMPLE_TIME_MS: Final = 1_900_000_000_000
-_compiled = lru_cache(limits.MESSAGES_CACHED)(CustomText)
+_compile_cached = lru_cache(limits.MESSAGES_CACHED)(CustomText)
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +182,7 @@ class TemplatePreviews:
             join_url=join_url,
         )
         try:
-            custom = _compiled(draft)
+            custom = _compile_cached(draft)
             values = PreparedTemplate(self.texts, event, variant, self.sender, custom).values
             return custom.on_page(values, name, link)
         except TemplateFault:
@@ -265,8 +265,8 @@ class TemplatePreviews:
         return replace(
             seats,
             subject=subject,
-            text=filled(text, plain | {"seats": seats.text}),
-            html=filled(html, escaped | {"seats": seats.html}),
+            text=fill_blanks(text, plain | {"seats": seats.text}),
+            html=fill_blanks(html, escaped | {"seats": seats.html}),
             language=custom.draft.locale,
         )
 
@@ -289,7 +289,13 @@ class TemplatePreviews:
             in_one_file=letter.has_one_calendar_file,
         )
         attachments = [calendar_part(file) for file in files]
-        return compose(headers, encoded(letter.text)[0], encoded(letter.html)[0], (), attachments)
+        return compose(
+            headers,
+            encode_quoted_printable(letter.text)[0],
+            encode_quoted_printable(letter.html)[0],
+            (),
+            attachments,
+        )
 
     def _template(
         self, draft: Draft, event: Event, custom: CustomText | None, branding: Branding = NO_BRANDING

@@ -34,7 +34,12 @@ from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.formatting.venues import is_joined_by_link
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
-from veltrix.notification.mail.mime import clean, encode_plain_and_html, encoded, measured
+from veltrix.notification.mail.mime import (
+    clean,
+    encode_plain_and_html,
+    encode_quoted_printable,
+    measure_lines,
+)
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.texts import texts
 
@@ -251,7 +256,7 @@ class Lines:
         self.text.append("\r\n")
 
     def encoded(self) -> tuple[mime.Encoded, mime.Encoded]:
-        return measured("".join(self.text)), measured("".join(self.html))
+        return measure_lines("".join(self.text)), measure_lines("".join(self.html))
 
 
 class TicketLines:
@@ -303,18 +308,20 @@ class TicketLines:
                 picture = f"ticket-{ticket.number}.{notice}@{self._domain}"
                 png = ticket_qr_code(self._base_url, self._event.id, ticket.ticket).png()
                 pictures.append(_inline_image_part(f"ticket-{ticket.number}", picture, png))
-                values["picture"] = encoded(picture)
+                values["picture"] = encode_quoted_printable(picture)
             attendee = clean(ticket.attendee)
-            values["attendee"], attendee_html = encode_plain_and_html(attendee, mime.isolated(attendee))
+            values["attendee"], attendee_html = encode_plain_and_html(
+                attendee, mime.isolate_right_to_left(attendee)
+            )
             in_html = {"attendee": attendee_html}
             if ticket.spot:
                 seat = clean(ticket_seats_label(self._event.spec, [ticket.spot], self._language))
                 values["spot"], in_html["spot"] = encode_plain_and_html(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
-                values["addons"] = measured(plain)
+                values["addons"] = measure_lines(plain)
                 lines.text.append(row.text.fill(values))
-                values["addons"] = measured(html)
+                values["addons"] = measure_lines(html)
             else:
                 lines.text.append(row.text.fill(values))
             values |= in_html
@@ -372,7 +379,7 @@ class TicketLines:
             and terms.transfer
             and not balance.pays_together
         ):
-            self._transfer(lines, terms.transfer, balance, notice, pictures)
+            self._add_bank_transfer(lines, terms.transfer, balance, notice, pictures)
         sentences = [mail_wording(self._language, f"shared/{name}") for name in wording_keys]
         for sentence in filter(None, (" ".join(sentences), balance.terms)):
             lines.add(self._texts.sentence(self._language), sentence=sentence)
@@ -400,14 +407,14 @@ class TicketLines:
     def _addons(self, addons: Sequence[AddOnLine]) -> tuple[str, str]:
         # `addon[:4]` is the ticket type, price, currency and status label, as in `_Row`.
         rows = [
-            self._cached(
+            self._cached_row(
                 _Row(*addon[:4], named=False, ticketed=False, full_minor=addon.full_minor, addon=True)
             )
             for addon in addons
         ]
         return "".join(row.text.fill({}) for row in rows), "".join(row.html.fill({}) for row in rows)
 
-    def _transfer(
+    def _add_bank_transfer(
         self, lines: Lines, account: BankTransfer, balance: Balance, notice: str, pictures: list[str]
     ) -> None:
         due_minor, currency = balance.statement.due_minor, balance.statement.currency
@@ -447,9 +454,9 @@ class TicketLines:
             ticket.spot is not None,
         )
         row = self._rows.get(key)
-        return self._cached(_Row(*key)) if row is None else row
+        return self._cached_row(_Row(*key)) if row is None else row
 
-    def _cached(self, key: _Row) -> MailText:
+    def _cached_row(self, key: _Row) -> MailText:
         cached = self._rows.get(key)
         if cached is not None:
             return cached

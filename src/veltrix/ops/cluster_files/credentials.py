@@ -64,11 +64,11 @@ class Credentials:
             return
         key = ec.generate_private_key(ec.SECP256R1())
         authority = (
-            _unsigned(_AUTHORITY_NAME, key, _AUTHORITY_DAYS)
+            _certificate_builder(_AUTHORITY_NAME, key, _AUTHORITY_DAYS)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
             .add_extension(_SIGNS_CERTIFICATES, critical=True)
         )
-        files = {AUTHORITY_FILE: _signed(authority, key), "ca.key": _pem(key), "seed": os.urandom(32)}
+        files = {AUTHORITY_FILE: _sign_as_pem(authority, key), "ca.key": _pem(key), "seed": os.urandom(32)}
         staging = self.directory.with_suffix(".new")
         write_private(staging, files)
         staging.rename(self.directory)
@@ -87,7 +87,9 @@ class Credentials:
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name.from_rfc4514_string(f"CN={user},O=Veltrix" if user else "O=Veltrix")
         issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority_key.public_key())
-        certificate = _unsigned(subject, key, CERTIFICATE_DAYS).add_extension(issuer, critical=False)
+        certificate = _certificate_builder(subject, key, CERTIFICATE_DAYS).add_extension(
+            issuer, critical=False
+        )
         usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
         if hosts:
             usages.append(ExtendedKeyUsageOID.SERVER_AUTH)
@@ -96,7 +98,7 @@ class Credentials:
         certificate = certificate.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
         return {
             AUTHORITY_FILE: (self.directory / AUTHORITY_FILE).read_bytes(),
-            IDENTITY_FILE: _signed(certificate, authority_key) + _pem(key),
+            IDENTITY_FILE: _sign_as_pem(certificate, authority_key) + _pem(key),
         }
 
 
@@ -109,7 +111,9 @@ def write_private(directory: Path, files: Mapping[str, str | bytes]) -> None:
         Path(file.name).replace(directory / name)
 
 
-def _unsigned(subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) -> x509.CertificateBuilder:
+def _certificate_builder(
+    subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int
+) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
     return x509.CertificateBuilder(
         issuer_name=_AUTHORITY_NAME,
@@ -121,7 +125,7 @@ def _unsigned(subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: int) ->
     ).add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
 
 
-def _signed(certificate: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey) -> bytes:
+def _sign_as_pem(certificate: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey) -> bytes:
     return certificate.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 

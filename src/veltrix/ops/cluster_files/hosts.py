@@ -64,7 +64,7 @@ def write_archives(directory: Path, inputs: Inputs) -> list[Path]:
         listen="0.0.0.0",  # noqa: S104 - a host's own name often resolves to its loopback address
     )
     archives = {
-        f"{host}.tar": _packed(
+        f"{host}.tar": _pack_archive(
             [
                 *_node_folders(generator, inputs, host, master_key),
                 *_system_folders(generator.topology, credentials, inputs, host),
@@ -125,7 +125,7 @@ def _system_folders(
     yield _Folder(_CONFIG / "haproxy", credentials.issue("haproxy", [host]) | {PUBLIC_CERTIFICATE: public})
 
 
-def _packed(folders: Iterable[_Folder]) -> bytes:
+def _pack_archive(folders: Iterable[_Folder]) -> bytes:
     """Return a tar archive. It lists no directories, so unpacking it changes none that exist."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:

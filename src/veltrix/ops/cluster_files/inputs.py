@@ -43,14 +43,14 @@ class Inputs:
 def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
     """Read the cluster's directory. Raises `ConfigError`."""
     return Inputs(
-        _hosts(directory, [host.lower() for host in hosts]),
-        _settings(directory / "settings.toml"),
-        _backup(directory / "backup.conf"),
-        _certificate(directory / PUBLIC_CERTIFICATE),
+        _validate_hosts(directory, [host.lower() for host in hosts]),
+        _read_settings(directory / "settings.toml"),
+        _read_backup_options(directory / "backup.conf"),
+        _read_certificate(directory / PUBLIC_CERTIFICATE),
     )
 
 
-def _hosts(directory: Path, hosts: list[str]) -> list[str]:
+def _validate_hosts(directory: Path, hosts: list[str]) -> list[str]:
     """Validate the hosts. Later runs keep the first run's order, because it determines the node numbers."""
     if (file := directory / HOSTS_FILE).exists():
         known = file.read_text(encoding="utf-8").split()
@@ -68,7 +68,7 @@ def _hosts(directory: Path, hosts: list[str]) -> list[str]:
     return hosts
 
 
-def _settings(file: Path) -> Settings:
+def _read_settings(file: Path) -> Settings:
     if not file.exists():
         raise _invalid(file, "does not exist")
     settings = read_sections(file)
@@ -81,7 +81,7 @@ def _settings(file: Path) -> Settings:
     return settings
 
 
-def _backup(file: Path) -> dict[str, str]:
+def _read_backup_options(file: Path) -> dict[str, str]:
     parser = configparser.ConfigParser(interpolation=None)
     try:
         parser.read(file, encoding="utf-8-sig")
@@ -93,7 +93,7 @@ def _backup(file: Path) -> dict[str, str]:
     return dict(parser["global"])
 
 
-def _certificate(file: Path) -> bytes | None:
+def _read_certificate(file: Path) -> bytes | None:
     if not file.exists():
         return None
     try:

@@ -36,9 +36,9 @@ _END_ID: Final = 2**63 - 1
 
 def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:
     """Return the erasure records that are in the latest log but not in the restored one."""
-    known = _erasures(restored_log)
+    known = _read_erasures(restored_log)
     try:
-        latest = _erasures(latest_log)
+        latest = _read_erasures(latest_log)
     except sqlite3.DatabaseError:
         latest = _appended_erasures(restored_log, latest_log)
     return tuple(record for command, record in latest.items() if command not in known)
@@ -51,7 +51,7 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
     try:
         for first, last in [*rows_of(restored_log, log.KIND, "records", spans), (_END_ID, _END_ID)]:
             if first > after + 1:
-                records |= _erasures(damaged_log, after, first)
+                records |= _read_erasures(damaged_log, after, first)
             after = last
     except sqlite3.DatabaseError:
         raise Mismatch(
@@ -61,7 +61,7 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
     return records
 
 
-def _erasures(path: Path, after: int = -1, before: int = _END_ID) -> dict[str, bytes]:
+def _read_erasures(path: Path, after: int = -1, before: int = _END_ID) -> dict[str, bytes]:
     query = f"SELECT value FROM records WHERE instr(value, CAST('{KIND_OF[ErasePerson]}' AS BLOB))"  # noqa: S608 - a constant
     records = {}
     for (record,) in rows_of(path, log.KIND, "records", f"{query} AND id > {after} AND id < {before}"):

@@ -118,7 +118,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
             if count and not await restores.has_statement(event, restore):
                 message = f"{count} registration(s) wait for a bank transfer that may have arrived"
                 items.append(event_item("bank_transfers", event, message, upload_remedy, registrations=count))
-            orders = await _orders(queries, await refunds.registrations(event)) - counted_orders
+            orders = await _order_ids(queries, await refunds.registrations(event)) - counted_orders
             counted_orders |= orders
             if count := len(orders):
                 message = f"{count} refund(s) by bank transfer may have been sent"
@@ -126,7 +126,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
     return await _unclear_transfers(stores, restore, events_by_organizer) + items
 
 
-async def _orders(queries: Queries, registration_ids: set[str]) -> set[str]:
+async def _order_ids(queries: Queries, registration_ids: set[str]) -> set[str]:
     registrations = [
         await queries.registration(registration_id) for registration_id in sorted(registration_ids)
     ]

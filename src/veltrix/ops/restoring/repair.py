@@ -188,7 +188,7 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
         if feed_seqs[partition] > ledger_seqs[partition]
     }
     feed = ComparingFeed(stores.feed, published)
-    async with _processing(stores, log, feed, MemoryReplies()) as service:
+    async with _run_processing_service(stores, log, feed, MemoryReplies()) as service:
         heads_after = await _wait_until_decided(service, step, lambda: feed.mismatch)
     report.compared = feed.compared
     for partition, head in heads_after.items():
@@ -217,7 +217,7 @@ async def run_steps(
 ) -> None:
     log, replies = renumbered(stores.log), MemoryReplies()
     async with (
-        _processing(stores, log, stores.feed, replies) as service,
+        _run_processing_service(stores, log, stores.feed, replies) as service,
         open_session(log, stores.ledger, stores.vault, replies, step) as session,
     ):
         for run in steps:
@@ -230,7 +230,7 @@ async def run_steps(
 
 
 @asynccontextmanager
-async def _processing(
+async def _run_processing_service(
     stores: Stores, log: Log, feed: Feed, replies: Replies
 ) -> AsyncIterator[ProcessingService]:
     service = ProcessingService(

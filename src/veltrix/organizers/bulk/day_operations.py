@@ -151,7 +151,7 @@ class DayOperations:
             EventStatus.CANCELLED,
             EventStatus.ENDED,
         ):  # the decider refuses these
-            spec = self._validated(cached_event.event, command)
+            spec = self._validate_change(cached_event.event, command)
             # Keep the check-in staff's links valid until the event's new end.
             await self._helper_links.keep_links(cached_event.event, spec.ends_ms())
             if isinstance(command, CancelDay) and _needs_cancellation_job(
@@ -165,7 +165,7 @@ class DayOperations:
                 )  # fmt: skip
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
-    def _validated(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
+    def _validate_change(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
         """Return the event's spec after the command. Raises `Problem` if the change is invalid."""
         result = with_changed_day(event.spec, command, self._clock.now_ms())
         if isinstance(result, Fault):

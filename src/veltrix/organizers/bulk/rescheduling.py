@@ -158,7 +158,7 @@ class RescheduleOperations:
             raise Problem(Refusal.EVENT_CANCELLED)
         if event.status is EventStatus.ENDED and not has_just_ended(event, now_ms):
             raise Problem(Refusal.EVENT_ENDED)
-        spec = _validated(old, body, now_ms)
+        spec = _validate_new_times(old, body, now_ms)
         if (
             spec.draw != old.draw
             and (view := await self._queries.event(event.id))
@@ -276,7 +276,7 @@ class RescheduleOperations:
         return 0
 
 
-def _validated(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
+def _validate_new_times(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
     """Validate the requested times, and return the spec with them. Raises `Problem`."""
     requested = Day("", body.starts_at, body.ends_at or body.starts_at)
     faults = check_period("", requested, old.time_zone)

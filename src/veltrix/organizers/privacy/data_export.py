@@ -265,7 +265,7 @@ class PersonalDataExportOperations:
             else:
                 presence.guest_in.append(registration)
                 export.seats += self._export_tickets(registration, decrypted, numbers)
-                export.notices += await self._notices(registration.id, presence.person, ())
+                export.notices += await self._export_notices(registration.id, presence.person, ())
         return export, presences
 
     async def _export_ticket(
@@ -293,8 +293,8 @@ class PersonalDataExportOperations:
             cached_event.event.spec.title.best(""),
             person,
             [],
-            await self._decisions(cached_event.event.id, decisions),
-            await self._notices(registration.id, person, decisions),
+            await self._export_decisions(cached_event.event.id, decisions),
+            await self._export_notices(registration.id, person, decisions),
             list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
@@ -354,15 +354,15 @@ class PersonalDataExportOperations:
             cached_event.event.spec.title.best(""),
             person,
             rows,
-            await self._decisions(cached_event.event.id, decisions),
+            await self._export_decisions(cached_event.event.id, decisions),
             [
                 notice
                 for registration_id in sorted(registration_ids)
-                for notice in await self._notices(registration_id, person, decisions)
+                for notice in await self._export_notices(registration_id, person, decisions)
             ],
         )
 
-    async def _decisions(
+    async def _export_decisions(
         self, event: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
     ) -> list[KeptDecision]:
         decisions = list(decisions)
@@ -397,7 +397,7 @@ class PersonalDataExportOperations:
         key_id = split_keys(decision.key_id)[0]
         return next((payload for payload in registration.boxes() if payload.key_id == key_id), None)
 
-    async def _notices(
+    async def _export_notices(
         self, registration: str, person: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
     ) -> list[KeptNotice]:
         """Notices to this person about a registration, found by their hash or by their keys."""

@@ -57,7 +57,7 @@ class ErasureScopes:
     async def find(self, api_key: ApiKey, cached_event: CachedEvent, email: str) -> ErasureScope:
         # Make the following reads current: stale data could leave out some of the person's orders.
         await self._queries.barrier()
-        return await self._scope(api_key, email, *await self._presences(cached_event, email))
+        return await self._build_scope(api_key, email, *await self._find_presences(cached_event, email))
 
     async def find_without_address(
         self, api_key: ApiKey, cached_event: CachedEvent, sale: Registration
@@ -72,9 +72,9 @@ class ErasureScopes:
             (person,) = await decrypt_payloads(self._vault, other.event.id, [contact.box])
             if person is None or not person.email:
                 presences.append(await find_presence(self._queries, other, contact.person))
-        return await self._scope(api_key, None, *presences)
+        return await self._build_scope(api_key, None, *presences)
 
-    async def _scope(
+    async def _build_scope(
         self, api_key: ApiKey, email: str | None, requested: Presence, *others: Presence
     ) -> ErasureScope:
         visible, readable, inaccessible = [requested], list[CachedEvent](), 0
@@ -92,7 +92,7 @@ class ErasureScopes:
         )
         return ErasureScope(subject, readable, inaccessible)
 
-    async def _presences(self, cached_event: CachedEvent, email: str) -> list[Presence]:
+    async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[Presence]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
         matches, event = email_matcher(email), cached_event.event.id
         requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))

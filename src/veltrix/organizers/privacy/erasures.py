@@ -202,11 +202,11 @@ class ErasureOperations:
                 await self.erase_in_stores(scope.subject)
                 trace, gateway = request.trace, self._submitter.gateway
                 hashes = await self._attribute_keys([*scope.readable, cached_event], email, trace, rotations)
-                envelope.body = await self._command(cached_event, hashes[cached_event.event.id])
+                envelope.body = await self._build_erasure_command(cached_event, hashes[cached_event.event.id])
                 # The named event comes last: after a failure, the person can still be found there.
                 for other in scope.readable:
                     related = self._envelope(identity, other, other.hashes.person(email))
-                    related.body = await self._command(other, hashes[other.event.id])
+                    related.body = await self._build_erasure_command(other, hashes[other.event.id])
                     await gateway.append_and_wait(related, other.partition, gateway.wait_default_s, trace)
             response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         return await self._finish(scope, response)
@@ -304,7 +304,7 @@ class ErasureOperations:
         content = fingerprint_content((_ERASE, person))
         return self._submitter.envelope(identity, cached_event, ErasePerson(person), content)
 
-    async def _command(self, cached_event: CachedEvent, person: str) -> ErasePerson:
+    async def _build_erasure_command(self, cached_event: CachedEvent, person: str) -> ErasePerson:
         """Build the erasure command, which also withdraws the person's applications if the rules support
         that.
         """
@@ -415,7 +415,7 @@ class ErasureOperations:
         ):
             registration = await self._ports.queries.registration(registration_id)
             if registration is not None and (
-                command := await self._reencryption(cached_event, registration, search)
+                command := await self._build_reencryption_command(cached_event, registration, search)
             ):
                 commands.append(command)
                 versions.append(registration.version)
@@ -423,7 +423,7 @@ class ErasureOperations:
             await self._commands.submit_all(cached_event, commands, trace, versions)
         return bool(commands)
 
-    async def _reencryption(
+    async def _build_reencryption_command(
         self, cached_event: CachedEvent, registration: Registration, search: _KeySearch
     ) -> RemoveAttendee | None:
         """Build the command that re-encrypts the registration's first affected payload, or return None.

@@ -60,7 +60,7 @@ class KeyRotation:
             yield
             return
         old = _OldKeys(cached_event, old_keys, secrets)
-        await self._move_records(old)
+        await self._reencrypt_records(old)
         yield
         # Wait until the processing service has destroyed the old keys. A timeout is not an error: the erasure
         # has already been accepted, and the keys will be destroyed later.
@@ -68,17 +68,19 @@ class KeyRotation:
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
                 while await self.ports.vault.existing(list(secrets)):  # noqa: ASYNC110 - another process
                     await asyncio.sleep(limits.KEYS_DESTROYED_POLL_S)
-        await self._move_records(old)
+        await self._reencrypt_records(old)
 
-    async def _move_records(self, old: _OldKeys) -> None:
+    async def _reencrypt_records(self, old: _OldKeys) -> None:
         """Re-encrypt the affected records in all the organizer's events, because a bank account follows a
         payment that is moved to another event.
         """
         for kind in self.kinds:
             async for record in kind.store.scan(old.cached_event.event.organizer):
-                await self._move(kind, record, old)
+                await self._reencrypt_record(kind, record, old)
 
-    async def _move(self, kind: PersonalRecords[Any], record: Record[Any] | None, old: _OldKeys) -> None:
+    async def _reencrypt_record(
+        self, kind: PersonalRecords[Any], record: Record[Any] | None, old: _OldKeys
+    ) -> None:
         """Re-encrypt one record, and retry if it was changed concurrently."""
         while record is not None:
             successors = {
@@ -100,10 +102,10 @@ class KeyRotation:
             if decided is None:
                 return None
             current = await self._current_key(decided[0])
-            old.successors[key_id] = current or await self._new_key(old.cached_event, decided[0])
+            old.successors[key_id] = current or await self._create_key(old.cached_event, decided[0])
         return old.successors[key_id]
 
-    async def _new_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
+    async def _create_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
         """Create a key for a person whose data is no longer in any registration.
 
         This happens after a ticket transfer under version 10 of the business rules. `origin` is the outcome

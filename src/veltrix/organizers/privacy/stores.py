@@ -129,7 +129,7 @@ class DirectMailData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         if not subject.by_link:
             # The `target` of such an admin action holds the kind of mail.
-            actions = await self._actions.direct_mails(subject.organizer, self._addresses(subject))
+            actions = await self._actions.direct_mails(subject.organizer, self._address_hashes(subject))
             export.mails += [
                 self._summary(action)
                 for action in actions
@@ -138,9 +138,9 @@ class DirectMailData(PersonalDataStore):
 
     async def erase(self, subject: DataSubject) -> None:
         # Test mails of release 0.1 have no stored recipient, so any of them may have gone to this address.
-        await self._actions.forget_mails(subject.organizer, [*self._addresses(subject), ""])
+        await self._actions.forget_mails(subject.organizer, [*self._address_hashes(subject), ""])
 
-    def _addresses(self, subject: DataSubject) -> list[str]:
+    def _address_hashes(self, subject: DataSubject) -> list[str]:
         return [
             address
             for email in _emails(subject)

@@ -82,7 +82,7 @@ class DebtorIndex:
         """Suggest the debtors whose invoice number or name is in the text, or else the only debtor or pair
         of debtors that owes exactly this amount.
         """
-        if invoiced := self._invoiced(text):
+        if invoiced := self._find_by_invoice_number(text):
             return _suggestion(amount_minor, invoiced, "name")
         words = set(phonetic_key(text).split())
         named = [debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.words <= words]
@@ -94,10 +94,10 @@ class DebtorIndex:
             same_amount = self._by_amount[amount_minor]
             return _suggestion(amount_minor, same_amount if len(same_amount) == 1 else [], "amount")
         if amount_minor not in self._pairs:
-            self._pairs[amount_minor] = self._pair(amount_minor)
+            self._pairs[amount_minor] = self._find_pair(amount_minor)
         return _suggestion(amount_minor, self._pairs[amount_minor], "amount")
 
-    def _invoiced(self, text: str) -> list[Debtor]:
+    def _find_by_invoice_number(self, text: str) -> list[Debtor]:
         """Return the debtors whose invoice numbers are in the text.
 
         Banks and payers drop or change punctuation, and a number's prefix may end with digits.
@@ -116,7 +116,7 @@ class DebtorIndex:
                 debtors[debtor.registration.id] = debtor
         return list(debtors.values())
 
-    def _pair(self, amount_minor: int) -> list[Debtor]:
+    def _find_pair(self, amount_minor: int) -> list[Debtor]:
         """Return the two debtors whose debts add up to the amount, or an empty list unless exactly one
         pair does.
         """

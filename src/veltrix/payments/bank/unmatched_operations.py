@@ -388,7 +388,7 @@ class UnmatchedPaymentOperations:
         ids = [] if seen is None else [other for other in seen.questions if other != question.id]
         return [other for question_id in ids if (other := await self._questions.get(organizer, question_id))]
 
-    async def _suggested(
+    async def _current_suggestions(
         self, scope: EventScope, question: UnmatchedPayment
     ) -> list[tuple[Registration, int, int]]:
         """Return (registration, suggested amount, amount due) for each suggestion that still applies.
@@ -397,7 +397,7 @@ class UnmatchedPaymentOperations:
         """
         registrations, parts, debts = dict[str, Registration](), list[Part](), dict[str, int]()
         for part in question.suggestion:
-            if registration := await self._current(scope, part.registration):
+            if registration := await self._current_registration(scope, part.registration):
                 registrations[registration.id] = registration
                 parts.append(Part(registration.id, part.amount_minor))
                 payer = only_payer(registration, question.orders)
@@ -408,7 +408,7 @@ class UnmatchedPaymentOperations:
             for part in still_suggested(question.by, parts, debts)
         ]
 
-    async def _current(self, scope: EventScope, registration_id: str) -> Registration | None:
+    async def _current_registration(self, scope: EventScope, registration_id: str) -> Registration | None:
         """Return a registration or its rebooked successor, or None if the API key may not access it."""
         try:
             registration = await self._bookings.current_registration(scope.organizer, registration_id)
@@ -430,7 +430,7 @@ class UnmatchedPaymentOperations:
         """Validate and return the amounts to record per registration. Raises `Problem`."""
         suggested = {
             registration.id: part_minor
-            for registration, part_minor, _ in await self._suggested(scope, question)
+            for registration, part_minor, _ in await self._current_suggestions(scope, question)
         }
         chosen = list(suggested.items())
         if body.parts is not None:
@@ -440,7 +440,7 @@ class UnmatchedPaymentOperations:
         for index, (registration_id, amount_minor) in enumerate(chosen):
             named = await self._ports.queries.registration(registration_id)
             in_scope = named is not None and (named.id in suggested or scope.includes(named.event))
-            current = await self._current(scope, registration_id) if in_scope else None
+            current = await self._current_registration(scope, registration_id) if in_scope else None
             if current is None or current.id in parts:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             event = await self._recorder.find_event(current.event)
@@ -499,8 +499,10 @@ class UnmatchedPaymentOperations:
         self, request: HttpRequest, record: _Question, payer: BankPayerDetails | None
     ) -> PaymentQuestion:
         question, scope, taken_from = record.value, EventScope(request.organizer_key, ""), None
-        suggestion = [await self._part_out(request, *part) for part in await self._suggested(scope, question)]
-        if question.taken_from and (source := await self._current(scope, question.taken_from)):
+        suggestion = [
+            await self._part_out(request, *part) for part in await self._current_suggestions(scope, question)
+        ]
+        if question.taken_from and (source := await self._current_registration(scope, question.taken_from)):
             taken_from = await self._part_out(request, source, question.amount_minor, payable_minor(source))
         event = await self._event(record.document.event)
         suggested_by = "refund" if question.refund else question.by

@@ -173,7 +173,7 @@ class AccountOut(msgspec.Struct):
 
 
 @contextmanager
-def _refused_as(pointer: str, fault: str) -> Iterator[None]:
+def _report_refusal_as(pointer: str, fault: str) -> Iterator[None]:
     """Report the provider's refusal of a secret as a fault of its field."""
     try:
         yield
@@ -333,7 +333,7 @@ class ProviderAccounts:
             account.secret = organizer  # test-mode payments are looked up by this secret
         elif not (account.secret and account.secret.isascii()):
             raise invalid_body(FieldFault("/secret", "provider_key"))
-        with _refused_as("/secret", "provider_key_refused"):
+        with _report_refusal_as("/secret", "provider_key_refused"):
             key_info = await provider.check(account.credentials)
             if before is not None and before.shares_secret(account):
                 account.number = before.number
@@ -342,7 +342,7 @@ class ProviderAccounts:
                     organizer, account.provider, provider, account.credentials, key_info.id, now_ms
                 )
         if account.has_payouts_token:
-            with _refused_as("/books_secret", "payouts_token_refused"):
+            with _report_refusal_as("/books_secret", "payouts_token_refused"):
                 await provider.payouts(ProviderAccount("", books_secret=account.books_secret))
         account.name, account.test = key_info.name, key_info.test
         if existing is not None:

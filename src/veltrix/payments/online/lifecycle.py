@@ -77,14 +77,14 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 
-_SOON_MS: Final = 2_000
+_RETRY_DELAY_MS: Final = 2_000
 _MAX_WAIT_S: Final = 2.0
 """How long a person's request waits for the throttle."""
 _MIN_POLL_GAP_MS: Final = 5_000
-_MIN_OPEN_MS: Final = 31 * 60_000
+_MIN_CHECKOUT_LIFETIME_MS: Final = 31 * 60_000
 _TAKEOVER_ROUNDS: Final = 8
 """An upper bound for the steps needed to withdraw a requested refund and book the provider's."""
-_UNDECIDED_MS: Final = 60_000
+_OPEN_COMMAND_TIMEOUT_MS: Final = 60_000
 _DAY_MS: Final = limits.DAY_MS
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
@@ -196,7 +196,7 @@ class OnlinePayments:
             value.dates = {booked.id: 0 for booked in unpaid}
         is_lost = opened is not None and existing is None  # the restored records are older than the log
         identity = opened.id if opened and is_lost else payment_id(registration)
-        record = await self._new(organizer, identity, registration, value)
+        record = await self._create_record(organizer, identity, registration, value)
         if not value.dates:
             command = OpenPayment(registration.id, record.id, record.value.in_test_mode)
             await submit(command)  # if refused, `_open` deletes the record
@@ -231,7 +231,7 @@ class OnlinePayments:
     async def resume(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Open a waiting payer's checkout if a backoff or a possibly dead worker's lease delays it."""
         due_in_s = (record.document.due_ms - self._ports.clock.now_ms()) / 1000
-        is_stuck = _SOON_MS / 1000 < due_in_s < limits.WORK_LEASE_S - limits.PAYER_TAKES_OVER_S
+        is_stuck = _RETRY_DELAY_MS / 1000 < due_in_s < limits.WORK_LEASE_S - limits.PAYER_TAKES_OVER_S
         return await self.check(record) if is_stuck and record.value.stage is Stage.WAITING else record
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
@@ -301,12 +301,12 @@ class OnlinePayments:
         except OutcomeUnknown:
             value = deepcopy(record.value)
             value.attempt += 1
-            await self._store(record, value, self._ports.clock.now_ms() + _SOON_MS)
+            await self._store(record, value, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
             raise
         except TooManyRequests:  # the limit applies to all processes together
             self._throttle(organizer).slow_down()
             waits = record.value.stage is Stage.WAITING  # a waiting payer keeps their queue position
-            due_ms = (record.document.created_ms if waits else now_ms) + _SOON_MS
+            due_ms = (record.document.created_ms if waits else now_ms) + _RETRY_DELAY_MS
             if record.value.has_unread_webhook:
                 due_ms = await self._front_of_queue_ms(now_ms) or due_ms
             return await self._store(record, record.value, due_ms)
@@ -463,7 +463,9 @@ class OnlinePayments:
     async def _prepare_round(self) -> None:
         """Before each round of work, make the payments due that `learn` has queued."""
         for throttle in self._throttles.values():
-            throttle.forget_until(self.work.caught_up_ms - _SOON_MS)  # a new payment is due that much later
+            throttle.forget_until(
+                self.work.caught_up_ms - _RETRY_DELAY_MS
+            )  # a new payment is due that much later
         if self._checks_failures:
             await self._check_failures()
         while self._to_check:
@@ -500,7 +502,7 @@ class OnlinePayments:
             _log.warning("payments_not_read", error=str(error))
             self._checks_failures = True
 
-    async def _new(
+    async def _create_record(
         self, organizer: str, identity: str, registration: Registration, value: PaymentRecord
     ) -> Record[PaymentRecord]:
         """Store and return the record of a new payment, before any other step."""
@@ -511,7 +513,7 @@ class OnlinePayments:
             value,
             now_ms,
             event=registration.event,
-            due_ms=now_ms + _SOON_MS,
+            due_ms=now_ms + _RETRY_DELAY_MS,
         )
         (added,) = await self.records.add(record)
         return record if added else await self.records.get(organizer, record.id) or record
@@ -527,9 +529,9 @@ class OnlinePayments:
             return await self._close(record, record.value.problem)
         now_ms, bought = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
         if not bought:
-            is_recent = now_ms < record.document.created_ms + _UNDECIDED_MS
+            is_recent = now_ms < record.document.created_ms + _OPEN_COMMAND_TIMEOUT_MS
             if bought is None or (is_recent and not record.value.dates):
-                return await self._store(record, record.value, now_ms + _SOON_MS)
+                return await self._store(record, record.value, now_ms + _RETRY_DELAY_MS)
             record = await self._close(record)
             if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
                 await self.records.remove(record.document.organizer, record.id)
@@ -537,7 +539,7 @@ class OnlinePayments:
         if not await self._is_payable(record, bought):  # the order changed while it was queued
             return await self._close(record)
         value = deepcopy(record.value)
-        if value.closes_ms < now_ms + _MIN_OPEN_MS:  # the provider rejects so short a deadline
+        if value.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
             value.closes_ms, value.attempt = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000, value.attempt + 1
             record = await self._store(record, value, record.document.due_ms)
         parts = {
@@ -548,7 +550,7 @@ class OnlinePayments:
         value.amount_minor = sum(parts.values()) + sum(value.transferred.values())
         value.currency = bought[0].seats[0].currency
         value.dates = parts if value.dates else {}
-        opening = await self._opening(record, value, bought[0])
+        opening = await self._build_checkout_request(record, value, bought[0])
         throttle = self._throttle(record.document.organizer)
         await throttle.acquire(Endpoint.CHECKOUT)
         throttle.dequeue(record.id)
@@ -566,7 +568,7 @@ class OnlinePayments:
         was_only_claimed = stored.value == record.value  # by a worker, while the buyer's request opened it
         return await self._store(stored, value, due_ms) if was_only_claimed else stored
 
-    async def _opening(
+    async def _build_checkout_request(
         self, record: Record[PaymentRecord], value: PaymentRecord, registration: Registration
     ) -> Opening:
         document = record.document
@@ -618,7 +620,7 @@ class OnlinePayments:
         value.looked_ms = self._ports.clock.now_ms()
         if must_close:
             if not await self.purchases.record_closed(record):
-                return await self._store(record, value, value.looked_ms + _SOON_MS)
+                return await self._store(record, value, value.looked_ms + _RETRY_DELAY_MS)
             value.is_abandoned, value.url = True, ""
         return await self._store(
             record, value, next_poll_ms(record, [] if value.is_abandoned else bought, value.looked_ms)
@@ -669,7 +671,7 @@ class OnlinePayments:
         """Record the money, and request a refund of any late part. The payment stays due if work remains."""
         recorded = await self.purchases.record_paid(record, bought, status.paid_minor)
         if recorded is None:
-            return await self._store(record, record.value, self._ports.clock.now_ms() + _SOON_MS)
+            return await self._store(record, record.value, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
         await self.statements.add_payment(record, status)
         read_version = record.document.version
         while True:
@@ -737,7 +739,7 @@ class OnlinePayments:
         now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         value.problem = problem
         if not (value.is_abandoned or await self.purchases.record_closed(record)):
-            return await self._store(record, value, now_ms + _SOON_MS)
+            return await self._store(record, value, now_ms + _RETRY_DELAY_MS)
         value.stage, value.url = Stage.CLOSED, ""
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * _DAY_MS
         changed = await self.records.change(record, value, due_ms=0, expires_ms=expires_ms)

@@ -166,7 +166,7 @@ class UnsentRefunds(msgspec.Struct):
     disputed_registrations: int = 0
 
 
-_TRIES: Final = 5
+_WRITE_ATTEMPTS: Final = 5
 
 
 class OnlinePaymentOperations:
@@ -278,7 +278,7 @@ class OnlinePaymentOperations:
         if len(records) > limit:
             last = records[limit - 1]
             next_cursor = encode_time_cursor("online-payments", event.id, last.document.created_ms, last.id)
-        return PaymentList([await self._out(record) for record in records[:limit]], next_cursor)
+        return PaymentList([await self._organizer_view(record) for record in records[:limit]], next_cursor)
 
     @Operation(
         "GET",
@@ -303,14 +303,14 @@ class OnlinePaymentOperations:
         if (checkout := opened_of(registration)) is not None and checkout.id not in payment_ids:
             payment_ids.append(checkout.id)
         records = [await self._payments.records.get(event.organizer, identity) for identity in payment_ids]
-        return PaymentList([await self._out(record) for record in records if record], None)
+        return PaymentList([await self._organizer_view(record) for record in records if record], None)
 
     async def refund(self, request: HttpRequest, body: RefundBody) -> JsonResponse[PaymentShown]:
         """Request a refund, even while a worker changes the payment."""
-        for _ in range(_TRIES):
-            record, is_repeated = await self._with_refund(request, body)
+        for _ in range(_WRITE_ATTEMPTS):
+            record, is_repeated = await self._add_refund(request, body)
             if record is not None:
-                payment = await self._out(await self._payments.advance(record))
+                payment = await self._organizer_view(await self._payments.advance(record))
                 return json_response(payment, headers=[REPLAYED] if is_repeated else [])
         raise Problem("unavailable").retry_after(1)
 
@@ -322,9 +322,9 @@ class OnlinePaymentOperations:
             registration.id in {record.value.registration, *record.value.versions}
             or any(line.payment.id == payment_id for line in statement_of(event, registration).payments)
         )
-        return await self._out(record) if record and is_related else None
+        return await self._organizer_view(record) if record and is_related else None
 
-    async def _with_refund(
+    async def _add_refund(
         self, request: HttpRequest, body: RefundBody
     ) -> tuple[Record[PaymentRecord] | None, bool]:
         """Add the requested refund, and return (record, whether the request is a repeat).
@@ -383,7 +383,7 @@ class OnlinePaymentOperations:
     async def problems(self, event: Event) -> PaymentList:
         """List the event's payments that need the organizer's attention."""
         records = await self._payments.problems.of(event.organizer, event.id)
-        return PaymentList([await self._out(record) for record in records], None)
+        return PaymentList([await self._organizer_view(record) for record in records], None)
 
     @Operation(
         "GET",
@@ -431,7 +431,7 @@ class OnlinePaymentOperations:
         changed = await self._payments.problems.dismiss(record, returned=body.returned)
         if changed is None:
             raise Problem("unavailable").retry_after(1)
-        return await self._out(changed)
+        return await self._organizer_view(changed)
 
     @Operation(
         "POST",
@@ -468,11 +468,11 @@ class OnlinePaymentOperations:
             raise Problem("unavailable").retry_after(1)
         if value.mode is PaymentMode.LIVE:
             raise Problem("real_payment")
-        return await self._out(await self._payments.advance(changed))
+        return await self._organizer_view(await self._payments.advance(changed))
 
     async def _replay_payment(self, organizer: str, payment_id: str) -> PaymentShown:
         record = await self._load(organizer, payment_id)
-        return await self._out(record)
+        return await self._organizer_view(record)
 
     async def _load(self, organizer: str, payment_id: str) -> Record[PaymentRecord]:
         record = await self._payments.records.get(organizer, payment_id)
@@ -480,7 +480,7 @@ class OnlinePaymentOperations:
             raise Problem("unknown_payment")
         return record
 
-    async def _out(self, record: Record[PaymentRecord]) -> PaymentShown:
+    async def _organizer_view(self, record: Record[PaymentRecord]) -> PaymentShown:
         """A payment as its organizer sees it, with the state of its failed refunds."""
         response = payment_out(record)
         if await self._payments.is_outdated(record):

@@ -42,7 +42,7 @@ class RefundChecks:
         if account is UNSET:
             payment_ids = old_online_payments(registration)
         else:
-            payment_ids = _online(account, {funds.payment for funds in account.funds})
+            payment_ids = _filter_online_payments(account, {funds.payment for funds in account.funds})
         try:
             for payment_id in sorted(payment_ids):
                 while (record := await self._records.get(organizer, payment_id)) is not None:
@@ -73,8 +73,8 @@ def payments_to_check(registration: Registration) -> Set[str]:
     for refund in account.refunds:
         if refund.status is RefundStatus.FAILED:
             payment_ids.update(part.payment for part in refund.parts)
-    return _online(account, payment_ids) if payment_ids else _NONE
+    return _filter_online_payments(account, payment_ids) if payment_ids else _NONE
 
 
-def _online(account: Account, payment_ids: Set[str]) -> set[str]:
+def _filter_online_payments(account: Account, payment_ids: Set[str]) -> set[str]:
     return {paid.id for paid in account.payments if paid.source is MoneySource.PROVIDER} & payment_ids

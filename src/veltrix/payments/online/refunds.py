@@ -42,7 +42,7 @@ from veltrix.records.store import Record, RecordStore
 
 _log = get_logger("registration")
 
-_SOON_MS: Final = 2_000
+_RETRY_DELAY_MS: Final = 2_000
 _LEASE_MS: Final = round(limits.WORK_LEASE_S * 1000)
 _CHARGED_BACK: Final = "the bank has taken the money back"
 
@@ -115,7 +115,7 @@ class OnlineRefundProcessor:
         """
         draft = Record(deepcopy(record.value), record.document)
         if _are_outdated(holdings, draft.value):
-            return await self._store(draft, _SOON_MS) or record, False
+            return await self._store(draft, _RETRY_DELAY_MS) or record, False
         resume_from_accounts(draft, holdings)
         # What is owed can only be read from holdings that include the result of every refund.
         is_complete = may_send and not _requested(draft.value) and not draft.value.refunds_unread
@@ -136,7 +136,9 @@ class OnlineRefundProcessor:
             is_complete = is_complete and all(refund.state in ACCEPTED for refund in parts)
         if not is_complete:
             now_ms = self._clock.now_ms()
-            waits_ms = [max(_SOON_MS, refund.not_before_ms - now_ms) for refund in _requested(draft.value)]
+            waits_ms = [
+                max(_RETRY_DELAY_MS, refund.not_before_ms - now_ms) for refund in _requested(draft.value)
+            ]
             return await self._store(draft, min(waits_ms, default=0)) or record, False
         stored = record if draft.value == record.value else await self._store(draft, _LEASE_MS)
         return stored or record, stored is not None
@@ -169,7 +171,7 @@ class OnlineRefundProcessor:
         """
         now_ms, payment = self._clock.now_ms(), record.value
         if not payment.looked_ms or any(refund.is_unannounced for refund in payment.refunds):
-            return now_ms + _SOON_MS  # this step began before a webhook, or lost a race with one
+            return now_ms + _RETRY_DELAY_MS  # this step began before a webhook, or lost a race with one
         pause_ms = now_ms - max([payment.paid_ms, *(refund.at_ms for refund in payment.refunds)])
         is_unsettled = payment.waiting_minor or payment.has_open_dispute or payment.needs_reversal
         if pause_ms > limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS and not is_unsettled:
@@ -196,7 +198,7 @@ class OnlineRefundProcessor:
         if not (payment.refunded_minor or payment.refunds_unread):
             return None
         if not await self._takeover.book(draft, holdings):
-            return _SOON_MS
+            return _RETRY_DELAY_MS
         if _are_outdated(holdings, payment):
             return 0
         await self._throttle(draft.document.organizer)
@@ -211,20 +213,20 @@ class OnlineRefundProcessor:
             refusal = ProviderRefund("", RefundState.FAILED, str(error))
             for parts in _requested_orders(payment).values():
                 await self._send(draft, parts, holdings, account, refusal)
-            return _SOON_MS if _requested(payment) else 0
+            return _RETRY_DELAY_MS if _requested(payment) else 0
         if may_cancel and payment.is_overdrawn:
             provider_refunds = [
                 await self._cancel_if_waiting(draft, account, remote) for remote in provider_refunds
             ]
         if not await self._record_listed(draft, holdings, account, provider_refunds):
-            return _SOON_MS
+            return _RETRY_DELAY_MS
         if _are_outdated(holdings, payment):
             return 0
         before = deepcopy(payment.refunds)
         payment.refunds_unread = await self._takeover.take_over(draft, holdings, provider_refunds)
         if not payment.refunds_unread:
             return None
-        return _SOON_MS if payment.refunds == before else 0
+        return _RETRY_DELAY_MS if payment.refunds == before else 0
 
     async def _cancel_if_waiting(
         self, draft: Record[PaymentRecord], account: StoredProviderAccount, refund: ProviderRefund
@@ -335,7 +337,7 @@ class OnlineRefundProcessor:
         """
         begun: list[tuple[OnlineRefund, Holding]] = []
         for refund in parts:
-            if holding := await self._set_aside(draft, refund, holdings[refund.registration]):
+            if holding := await self._reserve_amount(draft, refund, holdings[refund.registration]):
                 begun.append((refund, holding))
             elif refund.state is RefundState.REQUESTED:  # undecided, so the sum is not known
                 return
@@ -343,7 +345,7 @@ class OnlineRefundProcessor:
             for refund, holding in begun:
                 await self._record_result(draft, refund, holding, result)
 
-    async def _set_aside(
+    async def _reserve_amount(
         self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
     ) -> Holding | None:
         payment = draft.value

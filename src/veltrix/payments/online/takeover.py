@@ -56,7 +56,7 @@ _RETURN_URL: Final = re.compile(r"/(r|pay)/([^/]+)/paid(?:\?lang=([\w-]+))?(?:[?
 
 Its groups are the page (`pay` at the door), the signed link and the language.
 """
-_OPEN_MS: Final = limits.CHECKOUT_OPEN_DAYS_MAX * limits.DAY_MS
+_MAX_CHECKOUT_LIFETIME_MS: Final = limits.CHECKOUT_OPEN_DAYS_MAX * limits.DAY_MS
 
 
 class Origin(NamedTuple):
@@ -130,10 +130,10 @@ class PaymentTakeover:
         now_ms = due_ms = self._clock.now_ms()
         value = replace(value, after=after, problem="")
         if not after:
-            if now_ms > value.until_ms + _OPEN_MS:
+            if now_ms > value.until_ms + _MAX_CHECKOUT_LIFETIME_MS:
                 return await self._end(record)
             # Checkouts that were open at the restore may still be paid, so repeat at growing intervals.
-            value.is_complete, value.since_ms = True, value.until_ms - _OPEN_MS
+            value.is_complete, value.since_ms = True, value.until_ms - _MAX_CHECKOUT_LIFETIME_MS
             due_ms += max(limits.COMPARED_AGAIN_MIN_S * 1000, now_ms - value.until_ms)
         return await self._store.comparisons.change(record, value, due_ms=due_ms) or record
 

@@ -65,10 +65,10 @@ class SeatContention:
         existed before the holds were listed, or has arrived since `earlier`.
         """
         event = earlier.event
-        holds = await self._booked(Filter(event.id, _HELD), -1)
+        holds = await self._load_booking_registrations(Filter(event.id, _HELD), -1)
         view = await self._queries.event(event.id) or earlier
         since = arrival_number(self._log_generation, earlier.next_offset) - 1
-        holds |= await self._booked(Filter(event.id, _HELD_OR_RELEASED), since)
+        holds |= await self._load_booking_registrations(Filter(event.id, _HELD_OR_RELEASED), since)
         seats = _free_seats(view)
         for hold in holds.values():
             booking = await self._bookings.get(event.organizer, hold.booking or "")
@@ -76,7 +76,7 @@ class SeatContention:
                 seats.update(_seats_by_pool(view.event.spec, [ticket.category for ticket in hold.seats]))
         return seats
 
-    async def _booked(self, selection: Filter, after: int) -> dict[str, Registration]:
+    async def _load_booking_registrations(self, selection: Filter, after: int) -> dict[str, Registration]:
         """Return the matching registrations that belong to bookings, by id.
 
         Reading starts behind the arrival number `after`; -1 reads from the start.

@@ -125,7 +125,9 @@ class BookingCoordinator:
             booking = Booking(
                 [BookingEntry(event, "", registration_id) for event, registration_id in registrations.items()]
             )
-            loaded = {registration.id: registration for registration in await self._registrations(booking)}
+            loaded = {
+                registration.id: registration for registration in await self._load_registrations(booking)
+            }
             booking.dates.sort(key=lambda entry: not _is_invoiced(loaded[entry.registration]))
             booking.stage = _recovered_stage(loaded.values())
             if booking.stage is BookingStage.RELEASING and await self._waits_for_transfer(loaded.values()):
@@ -214,7 +216,7 @@ class BookingCoordinator:
         """Confirm the booking once it is paid, or release it if a hold has expired. Occurrences that are
         cancelled or transferred are ignored, unless all are. The payment is requested by mail only after
         some minutes."""
-        registrations = await self._registrations(booking)
+        registrations = await self._load_registrations(booking)
         untransferred = [registration for registration in registrations if not registration.is_passed_on]
         registrations = await without_cancelled_events(self._event_cache, untransferred) or registrations
         if await self._waits_for_transfer(registrations):
@@ -290,7 +292,7 @@ class BookingCoordinator:
         """Whether none of the buyer's occurrences has expired or was given up by this booking."""
         untransferred = [
             registration
-            for registration in await self._registrations(booking)
+            for registration in await self._load_registrations(booking)
             if not registration.is_passed_on
         ]
         for registration in await without_cancelled_events(self._event_cache, untransferred):
@@ -314,12 +316,12 @@ class BookingCoordinator:
         if is_reinstated and await self._is_whole(record, booking):
             booking.stage = BookingStage.CONFIRMED
             return
-        for registration in await self._registrations(booking):
+        for registration in await self._load_registrations(booking):
             if not await self._undo_confirmation(record, booking, registration):
                 return
         if booking.paid:
             await self._mails.notify_released(
-                record.document.organizer, record.id, await self._registrations(booking)
+                record.document.organizer, record.id, await self._load_registrations(booking)
             )
         booking.stage = BookingStage.RELEASED
 
@@ -355,7 +357,7 @@ class BookingCoordinator:
         """Submit this command for every registration that is still held. Returns whether all are decided."""
         held = [
             registration
-            for registration in await self._registrations(booking)
+            for registration in await self._load_registrations(booking)
             if registration.status is RegistrationStatus.HELD
             and not (registration.is_passed_on and awaits_payment(registration))  # its new holder pays it
         ]
@@ -374,7 +376,7 @@ class BookingCoordinator:
         )
         return await self._commands.submit_named(cached_event, command, _TOPIC, name) is not None
 
-    async def _registrations(self, booking: Booking) -> list[Registration]:
+    async def _load_registrations(self, booking: Booking) -> list[Registration]:
         """The booking's registrations, with every change that has been decided."""
         queries, entries = self._ports.queries, booking.registrations()
         if entries:

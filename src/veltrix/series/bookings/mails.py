@@ -64,7 +64,7 @@ from veltrix.series.bookings.mail_values import (
 from veltrix.series.bookings.refund_methods import describe_refunds_due, refundable_by_method
 from veltrix.web.links import Links
 
-_SINGLE: Final = 1
+_SINGLE_OCCURRENCE: Final = 1
 BookedRegistrations = Sequence[tuple[Registration, EventSpec]]
 """Registrations with the specs of their events, the earliest first."""
 
@@ -104,7 +104,7 @@ class BookingMails:
         paid. A booking of a single occurrence gets the ordinary confirmation instead.
         """
         booked = [pair for pair in await self._active_dates(booking) if not is_held_until_paid(pair[0])]
-        if booked and len(booking.dates) > _SINGLE:
+        if booked and len(booking.dates) > _SINGLE_OCCURRENCE:
             # More dates may have been paid since the booking was checked.
             confirmed = {*booking.announced, *(registration.id for registration, _ in booked)}
             once = f"{booking_id} dates {len(confirmed)}" if booking.announced else f"{booking_id} dates"
@@ -272,8 +272,8 @@ class BookingMails:
             fmt.language,
             title=title,
             card=EventCard(title) if is_cancelled else _card(booked, fmt),
-            payment=_amount(abs(paid_minor), booked, fmt),
-            amount=_amount(due_minor, booked, fmt),
+            payment=_format_amount(abs(paid_minor), booked, fmt),
+            amount=_format_amount(due_minor, booked, fmt),
             amount_label="due" if due_minor else "",
             reversed=paid_minor < 0,
             cancelled=is_cancelled,
@@ -294,7 +294,7 @@ class BookingMails:
     async def _refund_mail(self, booked: BookedRegistrations, fmt: Formatter, sent_minor: int) -> DirectMail:
         title, url = _titles(booked, fmt), self._page_url(booked[0][0])
         if sent_minor:
-            return BookingRefundedMail(fmt.language, title, _amount(sent_minor, booked, fmt), url)
+            return BookingRefundedMail(fmt.language, title, _format_amount(sent_minor, booked, fmt), url)
         refund = _refund_summary(await self._with_events(booked), fmt)
         return BookingRefundDecidedMail(fmt.language, title, refund, url)
 
@@ -307,7 +307,7 @@ class BookingMails:
             title=_titles(booked, fmt),
             card=_card(booked, fmt),
             deadline=event_deadline(min(filter(None, deadlines_ms), default=fmt.now_ms), spec, fmt),
-            amount=_amount(due_minor, booked, fmt),
+            amount=_format_amount(due_minor, booked, fmt),
             bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
         )
@@ -330,9 +330,9 @@ class BookingMails:
             title=_titles(booked, fmt),
             card=dates_card(dates, fmt, details),
             first_day=fmt.day(dates[0][0].starts_ms(), spec.time_zone),
-            amount=_amount(due_minor, booked, fmt),
+            amount=_format_amount(due_minor, booked, fmt),
             amount_label=("at_door" if at_door else "due") if due_minor else "",
-            paid=_amount(paid_minor, booked, fmt) if paid_minor else "",
+            paid=_format_amount(paid_minor, booked, fmt) if paid_minor else "",
             missing_files=missing_files_text(spec.form, first, replace(data, seats={}), fmt.language),
             practice=first.is_test_mode,
             bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
@@ -389,5 +389,5 @@ def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> Re
     )
 
 
-def _amount(minor: int, booked: BookedRegistrations, fmt: Formatter) -> str:
+def _format_amount(minor: int, booked: BookedRegistrations, fmt: Formatter) -> str:
     return fmt.money(minor, booked[0][0].seats[0].currency)

@@ -321,7 +321,7 @@ class PassVisits:
         visit = deepcopy(record.value)
         due_ms = 0
         if visit.stage is VisitStage.TAKING:
-            due_ms = await self._settle(record, visit)
+            due_ms = await self._deduct_and_book(record, visit)
         elif visit.stage is VisitStage.BOOKED:
             due_ms = await self._recheck(record, visit)
         changed = await self.records.change(record, visit, due_ms=due_ms)
@@ -353,7 +353,7 @@ class PassVisits:
             await self._store.schedule_check(organizer, about, self._clock.now_ms())  # retried if it fails
             del self._to_recheck[organizer, about]
 
-    async def _settle(self, record: Record[Visit], visit: Visit) -> int:
+    async def _deduct_and_book(self, record: Record[Visit], visit: Visit) -> int:
         """Deduct the visit and request the seat, crediting the visit back after a refusal.
 
         Return the next due time, or 0.
@@ -367,7 +367,7 @@ class PassVisits:
             visit.stage = VisitStage.RETURNED
             return 0
         occurrence = await self._load_occurrence(visit.date)
-        decision = None if occurrence is None else await self._seat_decision(record, occurrence)
+        decision = None if occurrence is None else await self._obtain_seat_decision(record, occurrence)
         if occurrence is not None and decision is None:
             return soon_ms
         if decision is None:
@@ -482,7 +482,7 @@ class PassVisits:
                 raise
             return None
 
-    async def _seat_decision(self, record: Record[Visit], occurrence: CachedEvent) -> Decision | None:
+    async def _obtain_seat_decision(self, record: Record[Visit], occurrence: CachedEvent) -> Decision | None:
         """Request the seat if necessary, and return the decision, or None if it is still pending."""
         decided = await self._queries.decision(record.value.command)
         if decided is None:

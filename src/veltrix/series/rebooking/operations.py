@@ -87,7 +87,7 @@ class RebookingOperations:
         ]
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
         instead = (
-            await self._out(access, replacement)
+            await self._build_response(access, replacement)
             if replacement is not None and _caller_sees(request, replacement.event)
             else None
         )
@@ -128,9 +128,9 @@ class RebookingOperations:
             request=request,
             slot=body.slot or "",
         )
-        return await self._out(access, replacement)
+        return await self._build_response(access, replacement)
 
-    async def _out(self, access: RegistrationAccess, replacement: Registration) -> NewDateOut:
+    async def _build_response(self, access: RegistrationAccess, replacement: Registration) -> NewDateOut:
         if not await self._rebookings.has_same_holder(access.registration, replacement):
             return NewDateOut(replacement.id, replacement.event, None, None)
         link = self._links.signer.link(replacement.id, replacement.holder)

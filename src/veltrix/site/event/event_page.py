@@ -273,9 +273,9 @@ class EventPages:
             return self._render(request, view, values, status=422, code=code)
         if not values.get("key"):  # a cached form, without its script
             return self._render(request, view, values, notice="check_order", code=code)
-        return await self._order(request, view, values, code, tickets)
+        return await self._place_order(request, view, values, code, tickets)
 
-    async def _order(
+    async def _place_order(
         self, request: HttpRequest, view: EventView, values: dict[str, str], code: AccessCodeCheck,
         tickets: list[str],
     ) -> HttpResponse:  # fmt: skip
@@ -419,7 +419,7 @@ class EventPages:
         has_ordered = await self._reservations.browser_order(request, event.id) is not None
         wait_s = self._settings.current.line_shown_after_s
         for _ in range(KEY_ATTEMPTS_MAX):
-            envelope = await self._envelope(request, values, event, cached_event)
+            envelope = await self._build_envelope(request, values, event, cached_event)
             await self._register_handler.limit_total(cached_event, envelope, shown_minor)
             changed = asks or bool(self._changed_terms(request, values, event))
             if has_ordered and await self._reservations.is_key_spent(cached_event, values):
@@ -519,7 +519,7 @@ class EventPages:
             or has_ended_unpaid(await self._ports.queries.registration(prior[0].subject))
         )
 
-    async def _envelope(
+    async def _build_envelope(
         self, request: HttpRequest, values: dict[str, str], event: Event, cached_event: CachedEvent
     ) -> Envelope:
         """Build the registration command from the form. Raises `Problem`."""

@@ -76,14 +76,14 @@ class AddedQuestions:
             return await pages.submit_and_redirect(request, access, identity, command, content)
         # The dialog's form sends `asked`, so without it the questions have not been shown yet.
         if "asked" not in values:
-            return self._dialog(request, access, name, values, command.category, form)
+            return self._render_dialog(request, access, name, values, command.category, form)
         answers_identity = pages.request(access, f"{name}/change", values)
         try:
             change = _validated_answers(access, form, values, pages.language(request))
             command_id = self._submitter.command_id(answers_identity, access.cached_event)
             await self._files.attach(access.cached_event.event, command_id, ChangeBody(seats=[change]))
         except Problem as problem:
-            return self._dialog(request, access, name, values, command.category, form, problem)
+            return self._render_dialog(request, access, name, values, command.category, form, problem)
         response = await pages.submit_and_redirect(request, access, identity, command, content)
         _, decided = await self._queries.decision(
             self._submitter.command_id(identity, access.cached_event)
@@ -135,7 +135,7 @@ class AddedQuestions:
                 questions[question.key] = replace(question, only_if=None)
         return ticket, replace(form, questions=tuple(questions.values()))
 
-    def _dialog(
+    def _render_dialog(
         self,
         request: HttpRequest,
         access: RegistrationAccess,

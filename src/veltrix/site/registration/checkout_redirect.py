@@ -47,7 +47,7 @@ class CheckoutRedirect:
         order = access.registration
         if not awaits_online_payment(order):
             return self._pages.redirect(request, f"/r/{access.link}", "&done=register")
-        response = await self._to_payment(request, access)
+        response = await self._start_payment(request, access)
         secure = self._settings.current.base_url.startswith("https:")
         response.headers.append(
             self._recent_cookie.set_cookie_header(
@@ -57,7 +57,7 @@ class CheckoutRedirect:
         response.headers.append(self._reservations.set_cookie_header(order, secure=secure))
         return response
 
-    async def _to_payment(self, request: HttpRequest, access: RegistrationAccess) -> HttpResponse:
+    async def _start_payment(self, request: HttpRequest, access: RegistrationAccess) -> HttpResponse:
         event, order_path = access.cached_event.event, f"/r/{access.link}"
         if seat_warnings(access.registration, event.spec):
             return self._pages.redirect(request, order_path, "&done=register")

@@ -78,7 +78,7 @@ class InvitationPages:
     ) -> HttpResponse:
         """Run a handler of the ordinary checkout for the invitation's event."""
         request.params = {"event": (await self._open(request)).view.event.id}
-        return _private(await handler(request))
+        return _mark_private(await handler(request))
 
     async def _render(
         self, request: HttpRequest, opened: OpenedInvitation, problem: Problem | None = None
@@ -117,7 +117,7 @@ class InvitationPages:
             key=pages.new_idempotency_key(),
             terms=terms_fingerprint(view.event.spec),
         )
-        return _private(response)
+        return _mark_private(response)
 
 
 def _state(opened: OpenedInvitation) -> str:
@@ -138,7 +138,7 @@ def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
     return not (has_choice or has_costs or spec.form.questions or event.opens)
 
 
-def _private(response: HttpResponse) -> HttpResponse:
+def _mark_private(response: HttpResponse) -> HttpResponse:
     """Forbid caching and indexing of the response."""
     response.headers = [header for header in response.headers if header[0] != b"cache-control"]
     response.headers.append((b"x-robots-tag", b"noindex"))

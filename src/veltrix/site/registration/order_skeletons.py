@@ -50,19 +50,19 @@ def _fields_except(kind: type, names: str) -> Callable[[Any], object]:
     return lambda value: struct(*read(value))
 
 
-_ORDER: Final = _fields_except(
+_order_key: Final = _fields_except(
     Registration,
     "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin external_ref",
 )
-_TICKET: Final = _fields_except(Ticket, "number addon spot wished_spot")
-_ADDON: Final = _fields_except(AddOn, "ticket arrival")
-_ACCOUNT: Final = _fields_except(Account, "order charges funds payments")
-_FUNDS: Final = _fields_except(Funds, "payment seat order")
-_RECEIVED: Final = _fields_except(ReceivedPayment, "id payer reference at_ms")
-_CHARGE: Final = _fields_except(TicketCharge, "seat order")
-_ORIGIN: Final = _fields_except(Origin, "network mailbox")
-_PERSON: Final = _fields_except(Person, "name email attendees answers seat_answers consents")
-_CONSENT: Final = _fields_except(Consent, "time")
+_ticket_key: Final = _fields_except(Ticket, "number addon spot wished_spot")
+_addon_key: Final = _fields_except(AddOn, "ticket arrival")
+_account_key: Final = _fields_except(Account, "order charges funds payments")
+_funds_key: Final = _fields_except(Funds, "payment seat order")
+_payment_key: Final = _fields_except(ReceivedPayment, "id payer reference at_ms")
+_charge_key: Final = _fields_except(TicketCharge, "seat order")
+_origin_key: Final = _fields_except(Origin, "network mailbox")
+_person_key: Final = _fields_except(Person, "name email attendees answers seat_answers consents")
+_consent_key: Final = _fields_except(Consent, "time")
 
 
 class OrderModel(NamedTuple):
@@ -146,13 +146,13 @@ class OrderSkeletons:
             return {key: bool(value) if key in self._free_texts else value for key, value in answers.items()}
 
         return (
-            _PERSON(person),
+            _person_key(person),
             [
                 attendee and (bool(attendee.name), bool(attendee.email))
                 for attendee in (person, *person.attendees)
             ],
             [answers and blank(answers) for answers in (person.answers, *person.seat_answers)],
-            list(map(_CONSENT, person.consents)),
+            list(map(_consent_key, person.consents)),
         )
 
     def _fill_placeholders(
@@ -172,7 +172,7 @@ class OrderSkeletons:
         for index, item in enumerate(order.seats):
             if ticket := shown.get(placeholders.known[item.number]):
                 identity = builder.ticket_identity(index, item, is_valid=bool(ticket.ticket))
-                _name_ticket(index, identity, placeholders)
+                _ticket_placeholders(index, identity, placeholders)
         if model.page.spots:
             placeholders.name(
                 "spots", ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._language)
@@ -180,7 +180,7 @@ class OrderSkeletons:
         if view.payment and view.payment.transfer:
             statement = holder_statement([(self._event, order)])
             transfer = view.payment.transfer._replace(reference=payment_reference(order))
-            _name_transfer(
+            _transfer_with_placeholders(
                 with_transfer_code(transfer, statement.due_minor, statement.currency), placeholders
             )
 
@@ -194,9 +194,9 @@ def _with_placeholders(
     """
     payment, indexes = view.payment, {ticket.number: index for index, ticket in enumerate(order.seats)}
     if payment and payment.transfer:
-        payment = payment._replace(transfer=_name_transfer(payment.transfer, placeholders))
+        payment = payment._replace(transfer=_transfer_with_placeholders(payment.transfer, placeholders))
     ticket_views = [
-        ticket_view._replace(**_name_ticket(indexes[ticket_view.number], ticket_view, placeholders))
+        ticket_view._replace(**_ticket_placeholders(indexes[ticket_view.number], ticket_view, placeholders))
         for ticket_view in view.seats
     ]
     texts: dict[str, Any] = {name: placeholders.name(name, getattr(view, name)) for name in _OWN_TEXTS}
@@ -205,7 +205,7 @@ def _with_placeholders(
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
 
-def _name_ticket(
+def _ticket_placeholders(
     index: int, ticket: TicketIdentity | TicketView, placeholders: Placeholders
 ) -> dict[str, Any]:
     return {
@@ -214,7 +214,7 @@ def _name_ticket(
     }
 
 
-def _name_transfer(transfer: BankTransferView, placeholders: Placeholders) -> BankTransferView:
+def _transfer_with_placeholders(transfer: BankTransferView, placeholders: Placeholders) -> BankTransferView:
     reference = placeholders.name("reference", transfer.reference)
     return transfer._replace(reference=reference, qr=placeholders.name("transfer", transfer.qr))
 
@@ -223,29 +223,29 @@ def _blank_order(order: Registration, event: Event) -> object:
     """Return the order without personal fields, and with ticket numbers relative to the first."""
     first_number, account = order.seats[0].number, order.account
     return (
-        _ORDER(order),
+        _order_key(order),
         [_blank_ticket(ticket, first_number) for ticket in order.seats],
         _rounded(order.decided_ms, event),
         _rounded(order.changed_ms, event),
         None if account is UNSET else _blank_account(account, first_number, event),
-        None if order.origin is UNSET else _ORIGIN(order.origin),
+        None if order.origin is UNSET else _origin_key(order.origin),
     )
 
 
 def _blank_ticket(ticket: Ticket, first_number: int) -> object:
-    addon = None if ticket.addon is UNSET else (_ADDON(ticket.addon), ticket.addon.ticket - first_number)
-    return _TICKET(ticket), ticket.number - first_number, addon, bool(ticket.spot)
+    addon = None if ticket.addon is UNSET else (_addon_key(ticket.addon), ticket.addon.ticket - first_number)
+    return _ticket_key(ticket), ticket.number - first_number, addon, bool(ticket.spot)
 
 
 def _blank_account(account: Account, first_number: int, event: Event) -> object:
     charges = [
-        (_CHARGE(charge), charge.seat - first_number, charge.order == account.order)
+        (_charge_key(charge), charge.seat - first_number, charge.order == account.order)
         for charge in account.charges
     ]
     numbers = {payment.id: number for number, payment in enumerate(account.payments)}
     funds = [
         (
-            _FUNDS(part),
+            _funds_key(part),
             numbers.get(part.payment),
             part.seat - first_number if part.seat else None,
             part.order == account.order,
@@ -254,14 +254,14 @@ def _blank_account(account: Account, first_number: int, event: Event) -> object:
     ]
     payments = [
         (
-            _RECEIVED(payment),
+            _payment_key(payment),
             payment.payer == account.order,
             payment.reference == payment.id or payment.reference,
             _rounded(payment.at_ms, event),
         )
         for payment in account.payments
     ]
-    return _ACCOUNT(account), charges, funds, payments
+    return _account_key(account), charges, funds, payments
 
 
 def _rounded(at_ms: int, event: Event) -> int:

@@ -209,10 +209,10 @@ class RegistrationRenderer:
     ) -> HttpResponse:
         """Render the page with a message or a problem."""
         if access.former_holder is not None:
-            values = await self._values(request, access)
+            values = await self._load_template_values(request, access)
             return self._render(request, values, problem, "former_holder.html", message)
         placeholders = Placeholders(PERSONAL_FIELDS)
-        values = await self._values(request, access, placeholders)
+        values = await self._load_template_values(request, access, placeholders)
         values |= {name: placeholders.name(name, values[name]) for name in ("link", "key")}
         return self._render(request, values, problem, "registration.html", message, placeholders)
 
@@ -228,7 +228,7 @@ class RegistrationRenderer:
 
         Fall back to the registration's page if the dialog is not available.
         """
-        values = await self._values(request, access)
+        values = await self._load_template_values(request, access)
         if name in values["dialogs"]:
             template = f"order_{name.replace('-', '_')}.html"
             return self._render(request, values | {"typed": typed or {}}, problem, template)
@@ -243,7 +243,7 @@ class RegistrationRenderer:
 
         It takes a button press, because mail scanners open links.
         """
-        values = await self._values(request, access)
+        values = await self._load_template_values(request, access)
         return self._render(request, values | {"code": code}, None, "mail_code.html")
 
     def _render(
@@ -269,7 +269,7 @@ class RegistrationRenderer:
             response.status = problem.status
         return response
 
-    async def _values(
+    async def _load_template_values(
         self, request: HttpRequest, access: RegistrationAccess, placeholders: Placeholders | None = None
     ) -> dict[str, Any]:
         pages = self._pages

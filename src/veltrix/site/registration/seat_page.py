@@ -26,22 +26,22 @@ class SeatChoicePages:
 
     @html_page("GET", "/r/{link}/spots", "spotsPage", Audience.CONTACT)
     async def show(self, request: HttpRequest) -> HttpResponse:
-        return await self._dialog(request, await self._registrations.resolve_for_page(request), {})
+        return await self._render_dialog(request, await self._registrations.resolve_for_page(request), {})
 
     @html_page("POST", "/r/{link}/spots", "spotsForm", Audience.CONTACT)
     async def choose(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
         chosen = _chosen_seats(access, values)
         if "redraw" in values or not chosen:
-            return await self._dialog(request, access, values)
+            return await self._render_dialog(request, access, values)
         command = ChangeSeats(access.registration.id, tuple(chosen), tuple(chosen.values()))
         try:
             identity = self._pages.request(access, "spots", values)
             return await self._pages.submit_and_redirect(request, access, identity, command, repr(chosen))
         except Problem as problem:
-            return await self._dialog(request, access, values, problem)
+            return await self._render_dialog(request, access, values, problem)
 
-    async def _dialog(
+    async def _render_dialog(
         self,
         request: HttpRequest,
         access: RegistrationAccess,

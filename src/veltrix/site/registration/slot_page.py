@@ -160,19 +160,19 @@ class SlotChoicePages:
     @html_page("GET", "/r/{link}/slots", "slotsPage", Audience.CONTACT)
     async def show(self, request: HttpRequest) -> HttpResponse:
         access = await self._registrations.resolve_for_page(request)
-        return await self._dialog(request, access, lenient_query(request.scope))
+        return await self._render_dialog(request, access, lenient_query(request.scope))
 
     @html_page("POST", "/r/{link}/slots", "slotsForm", Audience.CONTACT)
     async def choose(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
         try:
-            command = _command(access, values)
+            command = _build_command(access, values)
             content = repr(sorted(values.items()))
             return await self._questions.submit(request, access, "slots", values, command, content)
         except Problem as problem:
-            return await self._dialog(request, access, values, problem)
+            return await self._render_dialog(request, access, values, problem)
 
-    async def _dialog(
+    async def _render_dialog(
         self,
         request: HttpRequest,
         access: RegistrationAccess,
@@ -257,7 +257,7 @@ def _slot_groups(
     return sorted(groups, key=lambda group: not any(option.is_chosen for option in group.options))
 
 
-def _command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
+def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
     """Build the command for the submitted dialog: `ChooseAddOn` adds a slot, and `Move` changes a slot or
     ticket type.
     """

@@ -162,7 +162,7 @@ class BookingPages:
     ) -> Feedback:
         """Offer the dates at their new prices if they are still available, or else name the refused ones."""
         self._series_pages.forget(chosen_events(values))
-        basket, _ = await self._basket(request, values)
+        basket, _ = await self._build_basket(request, values)
         if not (basket.obstacle or basket.is_as_shown):
             return Feedback(409, "several_changed")
         reasons = (form_error(fault, self._pages.language(request)) for fault in problem.errors)
@@ -170,7 +170,7 @@ class BookingPages:
 
     async def _validate_form(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
         """Return feedback if the visitor must review the form before booking, otherwise None."""
-        basket, code = await self._basket(request, values)
+        basket, code = await self._build_basket(request, values)
         if code.fault or basket.obstacle:
             return Feedback(409)
         if basket.price_errors:
@@ -256,7 +256,9 @@ class BookingPages:
             raise Problem("only_together")
         return course or bookable, course is not None
 
-    async def _basket(self, request: HttpRequest, values: dict[str, str]) -> tuple[Basket, AccessCodeCheck]:
+    async def _build_basket(
+        self, request: HttpRequest, values: dict[str, str]
+    ) -> tuple[Basket, AccessCodeCheck]:
         """Build the basket and check the access code, which is valid if any chosen date accepts it."""
         bookable, is_course = await self._bookable_occurrences(request)
         await self._views.prepare(request, bookable[0], None)
@@ -293,7 +295,7 @@ class BookingPages:
         """Render the details form if the visitor proceeds with a bookable selection, otherwise the date
         selection.
         """
-        basket, code = await self._basket(request, values)
+        basket, code = await self._build_basket(request, values)
         spec, seat_map = basket.view.event.spec, None
         proceeds = not (_stays_in_selection(values) or code.is_new or code.fault or basket.page.closed)
         obstacle = basket.obstacle if proceeds else ""

@@ -55,7 +55,7 @@ class VisitPages:
         view = None
         try:
             view = await self._passes.occurrence_for(access, values.get("event", ""))
-            if "redraw" in values and (dialog := await self._dialog(request, access, view, values)):
+            if "redraw" in values and (dialog := await self._render_dialog(request, access, view, values)):
                 return dialog
             slots = slot_request(values, 0, values.get("s0.category", ""), view.event.spec)
             appointments = [TimedAddOnIn(**addon) for addon in slots.get("timed_addons", ())]
@@ -69,7 +69,7 @@ class VisitPages:
                 access, self._pages.request(access, "visits", values), choice
             )
         except Problem as problem:
-            dialog = await self._dialog(request, access, view, values, problem) if view else None
+            dialog = await self._render_dialog(request, access, view, values, problem) if view else None
             return dialog or await self._registration_pages.page(
                 request, await self._registrations.resolve_for_page(request), problem=problem
             )
@@ -81,7 +81,7 @@ class VisitPages:
         """The form's URL was opened with GET: redirect to the pass's page."""
         return self._pages.redirect(request, f"/r/{request.params['link']}")
 
-    async def _dialog(
+    async def _render_dialog(
         self,
         request: HttpRequest,
         access: RegistrationAccess,

@@ -7,7 +7,7 @@ import os
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile
 from veltrix.adapters.sqlite.dump import Dump
-from veltrix.adapters.sqlite.uploaded_files import move_out_of_database, stored_names
+from veltrix.adapters.sqlite.uploaded_files import migrate_uploads_to_files, stored_names
 from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.ports.documents import FILE_PART, Document, Selection
 
@@ -27,7 +27,7 @@ async def test_legacy_upload_is_migrated_to_a_file_and_deleted_with_its_rows(tmp
         assert await documents.documents(Selection("acme", FILE_PART, about="form"), 9) == parts
         await documents.close()
         assert ((tmp_path / "documents.db").stat().st_size < 200_000) == is_moved
-        move_out_of_database(tmp_path)
+        migrate_uploads_to_files(tmp_path)
     (rows,) = Dump(tmp_path).rows("registration.documents")
     assert [row[-1] for row in reversed(rows)] == [part.content for part in parts]
 

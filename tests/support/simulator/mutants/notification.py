@@ -26,7 +26,8 @@ MUTANTS = (
                 _DISPATCHER,
                 "            attempt = await message.send()\n",
                 "            await self.notices.finish(\n"
-                '                [ended(claimed, NoticeStatus.ACCEPTED, "", self.clock.now_ms())])\n'
+                '                [result_without_attempt(claimed, NoticeStatus.ACCEPTED, "", self.clock.now'
+                "_ms())])\n"
                 "            attempt = await message.send()\n",
             ),
         ),

@@ -163,8 +163,10 @@ MUTANTS = (
         (
             Patch(
                 _BATCH,
-                "            collect_needs(entry.decoded, needs)\n    may_change",
-                "            collect_needs(entry.decoded, needs)\n    needs.commands.clear()\n    may_change",
+                "            collect_needs(entry.decoded, needs)\n    first_event_id",
+                "            collect_needs(entry.decoded, needs)\n"
+                "    needs.commands.clear()\n"
+                "    first_event_id",
             ),
         ),
         complaint="was decided at .* already|has a first decision already",

@@ -112,7 +112,7 @@ def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) 
     if registration.payment is not UNSET:
         held = _add_payments(books, registration)
         undecided, owed = _refundable(registration, held)
-        _add_paying(books, registration, held - undecided - owed, owed)
+        _allocate_payments(books, registration, held - undecided - owed, owed)
         _add_refundable(books, registration, order, undecided, owed)
     return books.account()
 
@@ -288,7 +288,7 @@ def _retainable_price_minor(ticket: Ticket) -> int:
     return 0 if was_never_seated and not ticket.active else ticket.price_minor - (ticket.promised_minor or 0)
 
 
-def _add_paying(
+def _allocate_payments(
     books: Bookkeeper, registration: Registration, paying: Counter[str], owed: Counter[str]
 ) -> None:
     """Allocate payments to charges: first to the tickets that each is known to have paid, then to any others.

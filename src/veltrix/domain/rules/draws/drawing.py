@@ -49,7 +49,7 @@ def close_draw(context: Context, body: CloseDraw) -> Decided:
     event, entries = context.event, context.event_state.entries
     if event.draw is not None:
         return accepted()
-    if refusal := _not_running(event):
+    if refusal := _not_running_refusal(event):
         return refusal
     if event.spec.draw is None or context.now_ms < event.spec.draw.closes_ms:
         return refused(Refusal.DRAW_NOT_DUE, "the time to enter is not over")
@@ -60,7 +60,7 @@ def close_draw(context: Context, body: CloseDraw) -> Decided:
     draw = DrawProgress(
         context.now_ms, len(entries.listed), list_hash, round_number, pools=pools or UNSET, removals=removals
     )
-    return _progress(context, FactKind.DRAW_CLOSED, draw)
+    return _record_progress(context, FactKind.DRAW_CLOSED, draw)
 
 
 def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
@@ -83,7 +83,7 @@ def fix_round(context: Context, body: FixRound) -> Decided:
         return accepted()
     round_number = protocol.deciding_round(context.now_ms, body.latest_round)
     fixed = replace(draw, round=round_number, latest_round=body.latest_round, round_fixed_ms=context.now_ms)
-    return _not_running(context.event) or _progress(context, FactKind.DRAW_ROUND_FIXED, fixed)
+    return _not_running_refusal(context.event) or _record_progress(context, FactKind.DRAW_ROUND_FIXED, fixed)
 
 
 def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
@@ -96,7 +96,9 @@ def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
     if draw is None or not draw.awaits_publication:
         return accepted()
     published = replace(draw, published_ms=context.now_ms)
-    return _not_running(context.event) or _progress(context, FactKind.DRAW_PUBLISHED, published)
+    return _not_running_refusal(context.event) or _record_progress(
+        context, FactKind.DRAW_PUBLISHED, published
+    )
 
 
 def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
@@ -107,20 +109,20 @@ def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
     draw = context.event.draw
     if draw is not None and draw.given_up_ms is not None:
         return accepted()
-    if refusal := _not_running(context.event):
+    if refusal := _not_running_refusal(context.event):
         return refusal
     if draw is None or draw.give_up_from_ms is None or context.now_ms < draw.give_up_from_ms:
         return refused(Refusal.DRAW_NOT_DUE, "no round of the beacon is overdue")
     if context.envelope.actor is not Actor.ORGANIZER:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer gives up on the beacon")
-    return _progress(context, FactKind.DRAW_BEACON_GIVEN_UP, replace(draw, given_up_ms=context.now_ms))
+    return _record_progress(context, FactKind.DRAW_BEACON_GIVEN_UP, replace(draw, given_up_ms=context.now_ms))
 
 
 def reveal_draw(context: Context, body: RevealDraw) -> Decided:
     terms, draw = context.event.spec.draw, context.event.draw
     if draw is not None and draw.revealed_ms is not None:
         return accepted()
-    if refusal := _not_running(context.event):
+    if refusal := _not_running_refusal(context.event):
         return refusal
     if terms is None or draw is None:
         return refused(Refusal.DRAW_NOT_DUE, "the list is not fixed")
@@ -136,7 +138,7 @@ def reveal_draw(context: Context, body: RevealDraw) -> Decided:
     revealed = replace(draw, secret=body.secret, signature=body.signature, revealed_ms=context.now_ms)
     if draw.pools and draw.published_ms is UNSET:
         revealed = replace(revealed, published_ms=context.now_ms)
-    return _progress(context, FactKind.DRAW_REVEALED, revealed)
+    return _record_progress(context, FactKind.DRAW_REVEALED, revealed)
 
 
 def continue_draw(context: Context, body: ContinuePromotions) -> Decided:
@@ -163,7 +165,7 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
         )
         if draw.pools:
             finished = replace(finished, results_hash=hash_of_results(event.entries.listed))
-        return _progress(context, FactKind.DRAW_FINISHED, finished)
+        return _record_progress(context, FactKind.DRAW_FINISHED, finished)
     before = event.registrations[turn.registration]
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
     after, entry = next_version(context, before), before.entry
@@ -190,11 +192,11 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
     return Decided([fact], then=next_step)
 
 
-def _not_running(event: Event) -> Decided | None:
+def _not_running_refusal(event: Event) -> Decided | None:
     if event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "the event is a draft")
     return finished_refusal(event)
 
 
-def _progress(context: Context, kind: FactKind, draw: DrawProgress) -> Decided:
+def _record_progress(context: Context, kind: FactKind, draw: DrawProgress) -> Decided:
     return accepted(context.event_fact(kind, next_event_version(context, draw=draw)))

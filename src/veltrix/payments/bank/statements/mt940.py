@@ -135,11 +135,11 @@ def _add_details(transaction: BankTransaction, value: str) -> None:
         fields = re.split(rf"{re.escape(match[1])}(\d\d)", joined[match.start(1) :])
         parts = [(int(code), text) for code, text in zip(fields[1::2], fields[2::2], strict=True)]
         text = "".join(text for code, text in parts if code in _TEXT)
-        transaction.text = _labelled(_SEPA, text).get("SVWZ", text).strip()
+        transaction.text = _split_by_labels(_SEPA, text).get("SVWZ", text).strip()
         transaction.payer = "".join(text for code, text in parts if code in _NAME).strip()
         transaction.account = "".join(text for code, text in parts if code == _ACCOUNT).strip()
         return
-    labelled = _labelled(_SLASHED, joined)
+    labelled = _split_by_labels(_SLASHED, joined)
     transaction.text = (labelled.get("REMI") or value.replace("\n", " ")).strip()
     transaction.payer, transaction.account = (
         labelled.get("NAME", "").strip(),
@@ -147,7 +147,7 @@ def _add_details(transaction: BankTransaction, value: str) -> None:
     )
 
 
-def _labelled(labels: re.Pattern[str], text: str) -> dict[str, str]:
+def _split_by_labels(labels: re.Pattern[str], text: str) -> dict[str, str]:
     """The parts of a text by the labels before them."""
     parts = labels.split(text)
     return dict(zip(parts[1::2], parts[2::2], strict=True))

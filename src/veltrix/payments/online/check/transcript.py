@@ -44,7 +44,7 @@ class ProviderExchange(msgspec.Struct):
 async def record_exchange(transcript: list[ProviderExchange], request: str, send: Send) -> tuple[int, bytes]:
     status, body = await send()
     try:
-        response = msgspec.json.encode(_redacted(msgspec.json.decode(body))).decode()
+        response = msgspec.json.encode(_redact(msgspec.json.decode(body))).decode()
     except msgspec.DecodeError:
         response = ""
     if len(transcript) < limits.ACCOUNT_CHECK_EXCHANGES_MAX:
@@ -52,13 +52,13 @@ async def record_exchange(transcript: list[ProviderExchange], request: str, send
     return status, body
 
 
-def _redacted(value: Any, field: str = "") -> Any:
+def _redact(value: Any, field: str = "") -> Any:
     if isinstance(value, list):
-        return [_redacted(item, field) for item in value[: limits.ACCOUNT_CHECK_ITEMS_MAX]]
+        return [_redact(item, field) for item in value[: limits.ACCOUNT_CHECK_ITEMS_MAX]]
     if isinstance(value, dict):
         if field in _FREE_FORM_FIELDS:
             return {name: item for name, item in value.items() if _OWN_VALUE.fullmatch(str(item))}
-        return {name: _redacted(item, name) for name, item in value.items()}
+        return {name: _redact(item, name) for name, item in value.items()}
     if _KEPT_FIELDS.fullmatch(field) or _OWN_VALUE.fullmatch(str(value)):
         return value
     if field == "href" and (cursor := _NEXT_PAGE.search(str(value))):
