@@ -9,7 +9,8 @@ from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
-HORIZONTAL_OVERFLOW_SCRIPT = """[...document.querySelectorAll("*")].filter((element) => element.scrollWidth > element.clientWidth
+HORIZONTAL_OVERFLOW_SCRIPT = """[...document.querySelectorAll("*")]
+    .filter((element) => element.scrollWidth > element.clientWidth
   && (element === document.documentElement || getComputedStyle(element).overflowX === "auto")
   && !element.matches("textarea, .tabs, .who nav, .scroll, .stubs, .attendance"))
   .map((element) => element.outerHTML.slice(0, 200))"""
