@@ -210,6 +210,8 @@ class Postgres:
         if is_lost(error) or link.connection.is_closed():
             link.drop()
             self._invalidate_pool(link)
+            if isinstance(error, AttributeError):  # asyncpg, if dropped between the round trips of one query
+                error = ConnectionAbortedError("the connection was closed during the query")
         return port_error(error, writing=writing) or error
 
     async def _acquire(self) -> Link:

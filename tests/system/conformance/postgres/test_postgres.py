@@ -546,3 +546,21 @@ async def test_ledger_works_without_permission_to_read_the_system_identifier(
             await until(lambda: _can_read(ledger))
         finally:
             await admin.execute("GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC")
+
+
+async def test_timeout_between_prepare_and_execute_counts_as_a_lost_connection(ledger, monkeypatch):
+    prepare = asyncpg.Connection._get_statement
+
+    async def prepare_then_drop(connection, *arguments, **options):
+        statement = await prepare(connection, *arguments, **options)
+        connection.terminate()
+        return statement
+
+    for call, expected in (
+        (lambda: ledger.head(0), Unavailable),
+        (lambda: ledger.take_over(0, TERM, "me", LOG), OutcomeUnknown),
+    ):
+        assert await ledger.head(0) is None  # leaves an open connection in the pool
+        with monkeypatch.context() as patch, pytest.raises(expected):
+            patch.setattr(asyncpg.Connection, "_get_statement", prepare_then_drop)
+            await call()
