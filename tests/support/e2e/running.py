@@ -181,7 +181,12 @@ class ServerProcess:
         `to`.
         """
         files = (self.directory / "spool").rglob("*.eml")
-        return [mail for mail in files if to.encode() in mail.read_bytes()]
+        matches = []
+        for mail in files:
+            with suppress(FileNotFoundError):  # an erasure has deleted the mail since the listing
+                if to.encode() in mail.read_bytes():
+                    matches.append(mail)
+        return matches
 
     def organizer(self, key: str) -> httpx.AsyncClient:
         """Return a client that authenticates with the API key."""
