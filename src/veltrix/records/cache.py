@@ -140,6 +140,10 @@ class RecordCache(Generic[T]):
             _log.warning("branding_not_read", organizer=organizer, error=str(error))
             return self._on_error
 
+    async def latest(self, organizer: str, record_id: str) -> T:
+        """Read the record now. If the store fails, return the cached value or raise `PortError`."""
+        return await self._cache.latest((organizer, record_id))
+
     def invalidate(self, organizer: str, record_id: str) -> None:
         """Drop a cached record, because this process changed it."""
         self._cache.invalidate((organizer, record_id))

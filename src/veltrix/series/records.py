@@ -125,6 +125,11 @@ class Series(msgspec.Struct):
         return str(self.template["time_zone"])
 
     @property
+    def lacks_events(self) -> bool:
+        """Whether only the first occurrence is scheduled so far, or some occurrence has no event yet."""
+        return len(self.dates) == 1 or not all(occurrence.event for occurrence in self.dates)
+
+    @property
     def moved_by(self) -> timedelta:
         """How much later new occurrences start than the recurrence says, after "this and all later ones" were
         moved."""
@@ -181,6 +186,9 @@ class SeriesStore:
         cached = await self._cache.get(organizer, series_id)
         if cached is _UNREAD:
             raise Unavailable("the series cannot be read")
+        if cached.only_together and cached.lacks_events:
+            # Another process may have completed the course, and each booking must include all its events.
+            cached = await self._cache.latest(organizer, series_id)
         return cached if cached.model else None
 
     async def exists(self, organizer: str, series_id: str) -> bool:

@@ -10,6 +10,7 @@ from functools import partial
 from unittest.mock import AsyncMock
 
 import pytest
+from msgspec.structs import replace
 
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
@@ -22,8 +23,10 @@ from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.series.series import dates as dates_of
 from tests.support.site.order_page import cancellation_amounts, read, sums, words_on
+from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderRefund, RefundState
+from veltrix.series.records import SeriesStore
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -489,3 +492,20 @@ async def test_booking_a_course_needs_a_linear_number_of_event_reads(monkeypatch
         monkeypatch.setattr(queries, "event", read)
         assert (await book(platform, booking(events))).status_code == 200
         assert len(events) == 40 < read.await_count < 10 * 40
+
+
+@pytest.mark.parametrize("scheduled_count", [1, 6])
+async def test_process_that_cached_a_course_during_its_creation_sees_all_dates(monkeypatch, scheduled_count):
+    async with running_platform() as platform:
+        series, events = await create_course_series(platform)
+        monkeypatch.setattr(limits, "BRANDING_FRESH_S", 3600.0)
+        creator, reader = (SeriesStore(platform.externals.ports, platform.signer) for _ in range(2))
+        complete = (await creator.find("acme", series)).value
+        first, *later = complete.dates[:scheduled_count]
+        incomplete = replace(complete, dates=[first, *(replace(date, event="") for date in later)])
+        await creator.update("acme", series, lambda _: incomplete)
+        assert await reader.get_cached("acme", series) == incomplete
+        await creator.update("acme", series, lambda _: complete)
+        for event_id in events:
+            view = await platform.externals.ports.queries.event(event_id)
+            assert list(await reader.course_events(view.event)) == events
