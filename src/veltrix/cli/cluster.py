@@ -74,7 +74,11 @@ def open_or_create_cluster(
     processing: int = 0,
     services: int = 0,
 ) -> tuple[LocalCluster, str]:
-    """Open or create the directory's cluster. Also return the reason if test hosts are unavailable."""
+    """Open the directory's cluster, or create it with the given numbers of test hosts and processes.
+
+    Return the cluster, and the reason why this machine cannot provide the requested test hosts ("" if it
+    can).
+    """
     from veltrix.lab.cluster.local import LocalCluster
     from veltrix.lab.cluster.network import unavailable_reason
     from veltrix.lab.cluster.plan import Profile
@@ -312,20 +316,20 @@ def _step_reporter() -> Iterator[Callable[[str, int, int], None]]:
     """Yield a progress callback that updates a status line on a terminal, and otherwise prints new steps."""
     from veltrix.cli.common.output import console, escape
 
-    errors = console(stderr=True)
-    if errors.is_terminal:
-        with errors.status("Starting …") as line:
-            yield lambda message, done, total: line.update(
+    stderr = console(stderr=True)
+    if stderr.is_terminal:
+        with stderr.status("Starting …") as status_line:
+            yield lambda message, done, total: status_line.update(
                 f"[{done}/{total}] {escape(message)}".replace("[", "\\[", 1)
             )
         return
-    last = ""
+    last_message = ""
 
     def report_step(message: str, done: int, total: int) -> None:
-        nonlocal last
-        if message != last:
-            last = message
-            errors.print(f"[{done}/{total}] {message}", markup=False, soft_wrap=True)
+        nonlocal last_message
+        if message != last_message:
+            last_message = message
+            stderr.print(f"[{done}/{total}] {message}", markup=False, soft_wrap=True)
 
     yield report_step
 
@@ -473,9 +477,9 @@ def prepare(
             "set kafka.bootstrap_servers, postgres.hosts and etcd.endpoints",
             ExitCode.USAGE,
         )
-    by_role = read_passwords(passwords) if passwords else {}
+    passwords_by_role = read_passwords(passwords) if passwords else {}
     require_extra()
-    steps_by_engine = _run(config, by_role, roles)
+    steps_by_engine = _run(config, passwords_by_role, roles)
     if as_json:
         print_json(steps_by_engine)
         return

@@ -146,14 +146,14 @@ def rollback(
         from veltrix.cli.common.failures import Failure
 
         current = await settings.get()
-        old = await settings.version(version)
-        if old is None and version != 0:
+        target = await settings.version(version)
+        if target is None and version != 0:
             raise Failure(
                 f"version {version} is not in the history; nothing was changed",
                 "see veltrix cluster settings history",
                 ExitCode.NEGATIVE,
             )
-        values = {} if old is None else dict(old.values)
+        values = {} if target is None else dict(target.values)
         with _checked_values():
             apply_all(config, values)
         return await _put(settings, current, values, f"rolled back to version {version}")
@@ -199,11 +199,11 @@ def raise_(
 
         return await client.run(raise_epoch, client, to, await _reconcile(config, client) or 0)
 
-    raised = _with_etcd(config, advance_epoch)
+    new_epoch = _with_etcd(config, advance_epoch)
     if as_json:
-        print_json({"epoch": raised})
+        print_json({"epoch": new_epoch})
     else:
-        print_text(f"The epoch is now {raised}: new terms are newer than all previous ones.")
+        print_text(f"The epoch is now {new_epoch}: new terms are newer than all previous ones.")
 
 
 def _row(config: Config, document: SettingsDocument, key: str) -> dict[str, Any]:
@@ -272,7 +272,7 @@ async def _put(
 
 
 def _current_user() -> str:
-    """The current user, for the history."""
+    """Return `user@host`, which the history shows as the author of a change."""
     import getpass
     import platform
 
@@ -310,14 +310,16 @@ def _summary(document: SettingsDocument) -> str:
     return f"Version {document.version}, set {metadata['changed']} by {document.changed_by}{note}."
 
 
-def _with_settings(config: Config, use: Callable[[ClusterSettings], Awaitable[T]]) -> T:
-    """Call `use` with the cluster settings."""
+def _with_settings(config: Config, operation: Callable[[ClusterSettings], Awaitable[T]]) -> T:
+    """Call `operation` with the cluster settings, and synchronize their copy in PostgreSQL before and
+    after.
+    """
 
     async def with_client(client: EtcdClient) -> T:
         from veltrix.adapters.etcd import EtcdClusterSettings
 
         has_postgres = await _reconcile(config, client) is not None
-        result = await use(EtcdClusterSettings(client))
+        result = await operation(EtcdClusterSettings(client))
         if has_postgres:
             await _reconcile(config, client)
         return result
@@ -344,8 +346,8 @@ async def _reconcile(config: Config, client: EtcdClient) -> int | None:
         return None
 
 
-def _with_etcd(config: Config, use: Callable[[EtcdClient], Awaitable[T]]) -> T:
-    """Call `use` with an etcd client."""
+def _with_etcd(config: Config, operation: Callable[[EtcdClient], Awaitable[T]]) -> T:
+    """Call `operation` with an etcd client, and return its result."""
     import asyncio
 
     from veltrix.cli.common.failures import Failure
@@ -365,7 +367,7 @@ def _with_etcd(config: Config, use: Callable[[EtcdClient], Awaitable[T]]) -> T:
     async def main() -> T:
         client = await EtcdClient.open(etcd_settings(config))
         try:
-            return await use(client)
+            return await operation(client)
         finally:
             await client.close()
 

@@ -67,8 +67,10 @@ def show(file: ConfigFile = None, as_json: Json = False) -> None:
     for column in ("Setting", "Value", "From"):
         table.add_column(column, overflow="fold")
     for row in rows:
-        derived = SETTINGS[row["key"]].derived
-        value = f"({derived.replace('`', '')})" if row["value"] is None else _as_toml(row["value"])
+        default_description = SETTINGS[row["key"]].derived
+        value = (
+            f"({default_description.replace('`', '')})" if row["value"] is None else _as_toml(row["value"])
+        )
         table.add_row(row["key"], escape(value), escape(row["where"] or row["source"]))
     out = console()
     file_label = escape(str(loaded.file)) if loaded.file else "none (--config, VELTRIX_CONFIG)"
@@ -79,7 +81,7 @@ def show(file: ConfigFile = None, as_json: Json = False) -> None:
 
 
 def _as_toml(value: Any) -> str:
-    """The value as written in TOML."""
+    """Format the value as it is written in TOML."""
     import json
 
     return json.dumps(value, ensure_ascii=False)

@@ -61,14 +61,14 @@ def doctor(
     from veltrix.ops.doctor import DoctorOptions, examine_all
     from veltrix.ops.findings import State
 
-    options = DoctorOptions(url.rstrip("/"), not no_canary, mail_to, test_alerts)
+    options = DoctorOptions(url.rstrip("/"), canary=not no_canary, mail_to=mail_to, test_alerts=test_alerts)
     results = asyncio.run(examine_all(loaded, options, _quiet if as_json else _print))
-    good = all(result.state is not State.FAILED for result in results)
+    passed = all(result.state is not State.FAILED for result in results)
     if as_json:
-        print_json({"ok": good, "looks": [asdict(result) for result in results]})
+        print_json({"ok": passed, "looks": [asdict(result) for result in results]})
     else:
-        _print_verdict(results, good=good)
-    if not good:
+        _print_verdict(results, good=passed)
+    if not passed:
         raise typer.Exit(ExitCode.NEGATIVE)
 
 

@@ -79,7 +79,7 @@ def verify(
         remedy = "give the proof, the list and the results in this order, from the page “Check the draw”"
         raise Failure(str(error), remedy, ExitCode.USAGE) from None
     result = draws.verify(proof, lines, test_beacon_key or QUICKNET.public_key, results)
-    places = {match: result.order.index(match) + 1 if result.order else None for match in matches}
+    ranks = {match: result.order.index(match) + 1 if result.order else None for match in matches}
     verdict = _verdict(result, is_missing=entry is not None and not matches)
     if as_json:
         findings: dict[str, object] = {
@@ -95,10 +95,10 @@ def verify(
             "outcomes": {match: result.outcomes.get(match) for match in matches},
         }
         print_json(
-            {"verdict": verdict, **findings, "seed": result.seed, "places": places, "file_hash": file_hash}
+            {"verdict": verdict, **findings, "seed": result.seed, "places": ranks, "file_hash": file_hash}
         )
     else:
-        _print(proof, result, places, verdict, file_hash)
+        _print(proof, result, ranks, verdict, file_hash)
     raise typer.Exit(ExitCode.OK if verdict in ("pass", "weaker") else ExitCode.NEGATIVE)
 
 
@@ -113,13 +113,13 @@ def _verdict(result: Verification, *, is_missing: bool) -> str:
 
 
 def _print(
-    proof: DrawProof, result: Verification, places: dict[str, int | None], verdict: str, file_hash: str
+    proof: DrawProof, result: Verification, ranks: dict[str, int | None], verdict: str, file_hash: str
 ) -> None:
     from veltrix.cli.common.output import print_text
     from veltrix.domain.draws.protocol import EntryOutcome, short_entry
 
     counts = Counter(result.outcomes.values())
-    passed = {
+    success_messages = {
         "commitment": f"the secret matches {proof.commitment}",
         "list": f"{proof.entries:,} entries, sorted and distinct, with the hash {proof.list_hash}",
         "round": f"the list was fixed at {proof.closed_at}"
@@ -129,15 +129,15 @@ def _print(
         "winners": f"{counts[EntryOutcome.WON]:,} won, and {counts[EntryOutcome.WAITLISTED]:,} had to wait",
     }
     for check in result.passed:
-        print_text(f"ok      {check}: {passed[check]}")
+        print_text(f"ok      {check}: {success_messages[check]}")
         if check == "list" and file_hash != proof.list_hash:
             print_text(f"NOTE    saving has changed the file's form, so its own hash is {file_hash}")
     for check, reason in result.failures.items():
         print_text(f"FAILED  {check}: {reason}")
     for weakness in result.weaknesses:
         print_text(f"WEAKER  {_WEAKNESSES[weakness].format(late_s=result.late_ms // 1000)}")
-    for pool, (seats, outside) in enumerate(zip(result.seats, result.outside, strict=True), 1):
-        print_text(f"Seats of pool {pool}: {seats:,} in the draw, {outside:,} given outside it.")
+    for pool, (seats, seats_outside_draw) in enumerate(zip(result.seats, result.outside, strict=True), 1):
+        print_text(f"Seats of pool {pool}: {seats:,} in the draw, {seats_outside_draw:,} given outside it.")
     removals = [f"{count:,} {name.replace('_', ' ')}" for name, count in (proof.removals or {}).items()]
     print_text(f"Before closing: {', '.join(removals) or 'this protocol does not publish removed entries'}.")
     if result.outcomes:
@@ -146,8 +146,8 @@ def _print(
             f"organizer cancelled {counts[EntryOutcome.CANCELLED]:,} "
             f"and erased {counts[EntryOutcome.ERASED]:,}."
         )
-    for entry, place in places.items():
-        standing = "is in the file" if place is None else f"has place {place:,} of {proof.entries:,}"
+    for entry, rank in ranks.items():
+        standing = "is in the file" if rank is None else f"has place {rank:,} of {proof.entries:,}"
         if outcome := result.outcomes.get(entry):
             standing += f": {outcome.replace('_', ' ')}"
         print_text(f"Entry {short_entry(entry)} ({entry}) {standing}")

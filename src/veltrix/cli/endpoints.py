@@ -245,16 +245,16 @@ async def _queue_action(
 
 
 def _with_endpoint(
-    name: str,
+    endpoint_id: str,
     file: Any,
     data: str | None,
-    use: Callable[[EndpointService, Endpoint], Awaitable[dict[str, Any]]],
+    operation: Callable[[EndpointService, Endpoint], Awaitable[dict[str, Any]]],
 ) -> dict[str, Any]:
-    """Look up the endpoint with the id `name`, and return the result of calling `use` on it."""
+    """Look up the endpoint, and return the result of calling `operation` on it."""
     config = platform_config(file, data)
 
     async def main(ports: NotificationPorts) -> dict[str, Any]:
-        return await use(_service(ports), await _get_endpoint(ports, name))
+        return await operation(_service(ports), await _get_endpoint(ports, endpoint_id))
 
     return with_notification_ports(config, main)
 
@@ -269,10 +269,10 @@ def _print(result: dict[str, Any], as_json: bool = True, text: str = "") -> None
         print_text(text)
 
 
-async def _get_endpoint(ports: NotificationPorts, name: str) -> Endpoint:
+async def _get_endpoint(ports: NotificationPorts, endpoint_id: str) -> Endpoint:
     from veltrix.web.problems import Problem
 
-    endpoint = await ports.notification_settings.endpoint(name)
+    endpoint = await ports.notification_settings.endpoint(endpoint_id)
     if endpoint is None:
         raise Problem("unknown_endpoint")
     return endpoint

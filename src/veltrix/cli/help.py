@@ -81,7 +81,9 @@ class Commands(TyperGroup):
         """List the commands by group, without truncating their descriptions."""
         for title, names in GROUPS.items():
             with formatter.section(title):
-                formatter.write_dl([(name, self.commands[name].get_short_help_str(200)) for name in names])
+                formatter.write_dl(
+                    [(name, self.commands[name].get_short_help_str(limit=200)) for name in names]
+                )
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Return the command, with an example appended to its help."""

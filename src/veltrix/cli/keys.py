@@ -76,7 +76,8 @@ def create(
         print_json({**_key_json(stored), "key": key})
     else:
         store_options = f" --config {file}" if file else ""
-        _print_key(stored, key, platform_urls(config)[1], store_options + (f" --data {data}" if data else ""))
+        _, local_url = platform_urls(config)
+        _print_key(stored, key, local_url, store_options + (f" --data {data}" if data else ""))
 
 
 def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
@@ -173,18 +174,18 @@ def _store_location(config: Config) -> str:
 
 
 def _store_exists(config: Config) -> bool:
-    """Whether the store exists, so that reading does not create it."""
+    """Return whether the key store exists. Opening a missing store would create it."""
     return config.clustered or (config.data.directory / "access.db").exists()
 
 
-def _with_access(config: Config, use: Callable[[Access], Awaitable[T]]) -> T:
-    """Call `use` with the store of keys."""
+def _with_access(config: Config, operation: Callable[[Access], Awaitable[T]]) -> T:
+    """Call `operation` with the store of API keys, and return its result."""
     import asyncio
 
     from veltrix.ops.stores import api_keys
 
     async def main() -> T:
         async with api_keys(config) as access:
-            return await use(access)
+            return await operation(access)
 
     return asyncio.run(main())

@@ -257,17 +257,17 @@ def _check_restore(config: Config, *, as_json: bool) -> ExitCode:
     return ExitCode.OK if report.passed else ExitCode.NEGATIVE
 
 
-def _decide_held(config: Config, held: Held, *, as_json: bool) -> None:
+def _decide_held(config: Config, action: Held, *, as_json: bool) -> None:
     """Show, send or drop held notices."""
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import console, print_json
     from veltrix.ops.restoring.restore import held_notices
 
-    count = run_on_fast_loop(held_notices(config, None if held is Held.SHOW else held is Held.SEND))
+    count = run_on_fast_loop(held_notices(config, send=None if action is Held.SHOW else action is Held.SEND))
     if as_json:
-        print_json({"notices": count, "done": held.value})
+        print_json({"notices": count, "done": action.value})
     else:
-        outcome = {Held.SHOW: "are held", Held.SEND: "will be sent", Held.DROP: "will not be sent"}[held]
+        outcome = {Held.SHOW: "are held", Held.SEND: "will be sent", Held.DROP: "will not be sent"}[action]
         console().print(f"{count:,} notices {outcome}.")
 
 
@@ -334,7 +334,7 @@ def _print_move(report: MoveReport, seconds: float) -> None:
     from veltrix.cli.common.output import console
 
     out = console()
-    if report.before:
+    if report.before:  # an earlier run already completed the move
         out.print(f"{report.source} was moved into this cluster before, completely", soft_wrap=True)
         out.print(Text("VERDICT PASS: the cluster can be used", style="bold green"))
         return
@@ -380,10 +380,10 @@ def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> N
     if advice := _held_notices_advice(report, data_option):
         out.print(Text(advice), soft_wrap=True)
     out.print(f"Audit: the ledger {'matches' if report.audit == 'PASS' else 'differs from'} the log.")
-    if period := report.lost_period:
+    if lost_period := report.lost_period:
         out.print(
-            f"If the data is from a backup, organizers must repeat their {' and '.join(period.repeat)} "
-            f"from {period.since} to {period.until}.",
+            f"If the data is from a backup, organizers must repeat their {' and '.join(lost_period.repeat)} "
+            f"from {lost_period.since} to {lost_period.until}.",
             soft_wrap=True,
         )
     if counts := Counter(report.counts):

@@ -65,7 +65,8 @@ def invite(
         await sign_ins.members.save(member)
         return await sign_ins.link(member.id)
 
-    url = f"{platform_urls(config)[0]}/console/sign-in/{with_sign_ins(config, add)}"
+    public_url, _ = platform_urls(config)
+    url = f"{public_url}/console/sign-in/{with_sign_ins(config, add)}"
     from veltrix.cli.common.output import console, print_json
 
     if as_json:

@@ -86,7 +86,7 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
         selection = replace(
             _build_selection(organizer, filters, allow_empty=True), kind=kind, held=held, outcome=outcome
         )
-        return await ports.deliveries.search(selection, None, limit)
+        return await ports.deliveries.search(selection, before=None, limit=limit)
 
     deliveries = with_notification_ports(config, read) if store_exists(config, "notices.db") else []
     from veltrix.cli.common.output import console, print_json
@@ -137,7 +137,7 @@ def show(
         from veltrix.messaging.notices import attempt_out
         from veltrix.ports.notification.notices import NoticeFilter
 
-        deliveries = await ports.deliveries.search(NoticeFilter(ids=(notice,)), None, 1)
+        deliveries = await ports.deliveries.search(NoticeFilter(ids=(notice,)), before=None, limit=1)
         if not deliveries:
             return None
         attempts = [attempt_out(attempt) for attempt in await ports.deliveries.attempts(notice)]
@@ -263,15 +263,15 @@ def _build_selection(
     from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
     from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
-    set_filters = {name: value for name, value in filters.items() if value}
-    for status in set(set_filters.get("statuses", ())) - set(NoticeStatus):
+    active_filters = {name: value for name, value in filters.items() if value}
+    for status in set(active_filters.get("statuses", ())) - set(NoticeStatus):
         known = ", ".join(NoticeStatus)
         raise typer.BadParameter(f"{status!r} is not a status; use one of {known}", param_hint="--status")
-    if allow_empty and not set_filters:
+    if allow_empty and not active_filters:
         return NoticeFilter(organizer=organizer)
-    if not allow_empty and not set_filters.keys() - {"since", "until"}:
+    if not allow_empty and not active_filters.keys() - {"since", "until"}:
         raise typer.BadParameter("select notices by id, --organizer, --endpoint or --event")
-    return notice_filter_from_body(organizer, request_body(NoticesChosen, set_filters))
+    return notice_filter_from_body(organizer, request_body(NoticesChosen, active_filters))
 
 
 def _without_seconds(time: str | None) -> str:

@@ -68,26 +68,26 @@ def erase(
             f"Erased {email} in {len(erased_events)} event(s), including the guests whom they registered. "
             "veltrix person export shows the remaining data."
         )
-        for item in (invoice for erasure in erasures for invoice in erasure.get("kept_invoices", ())):
-            print_text(f"The law demands that invoice {item['number']} is kept until {item['until']}.")
+        for invoice in (invoice for erasure in erasures for invoice in erasure.get("kept_invoices", ())):
+            print_text(f"The law demands that invoice {invoice['number']} is kept until {invoice['until']}.")
         for entry in (reference for erasure in erasures for reference in erasure.get("kept_references", ())):
             print_text(f"The reference “{entry['reference']}” of {entry['registration']} stays in the log.")
-        for item in (money for erasure in erasures for money in erasure.get("not_returned", ())):
+        for debt in (debt for erasure in erasures for debt in erasure.get("not_returned", ())):
             print_text(
-                f"You still owe {email} {_format_totals([item])} for {item['registration']}. "
+                f"You still owe {email} {_format_totals([debt])} for {debt['registration']}. "
                 "Ask them now where to send it: nobody else knows their address any more."
             )
 
 
 def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> Iterator[dict[str, Any]]:
     """Yield the refunds that are due to the person in these events."""
-    covered = set[str]()
+    covered_events = set[str]()
     for event in events:
-        if event["event"] in covered:
+        if event["event"] in covered_events:
             continue
         path = f"/v1/events/{event['event']}/refunds-due?email={quote(email, safe='')}"
         due = request_json("GET", path, url, key)
-        covered.update(due.get("other_events", ()))
+        covered_events.update(due.get("other_events", ()))
         yield from due["items"]
 
 

@@ -63,7 +63,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     logs_json = wants_json(logging.format, sys.stderr)
     remarks = [*loaded.remarks, *_file_limit_remark(loaded, raise_file_limit())]
 
-    def ready(started: Started) -> None:
+    def on_ready(started: Started) -> None:
         if logs_json:
             _log.info("serving", url=started.url, local_url=started.local_url, data=str(started.data),
                      channel=started.channel)  # fmt: skip
@@ -92,7 +92,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     from veltrix.app.serving import serve as run
 
     try:
-        run_until_signal(run(loaded.config, ready=ready), stopping)
+        run_until_signal(run(loaded.config, ready=on_ready), stopping)
     except Retired as error:  # another server has superseded this one
         problem, _, remedy = str(error).partition("; ")
         raise Failure(problem, remedy, ExitCode.USAGE) from None  # systemd does not restart after this code
@@ -100,8 +100,11 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
         console().print("Stopped.")
 
 
-def run_until_signal(platform: Coroutine[None, None, None], stopping: Callable[[bool], None]) -> None:
-    """Run `platform` until it ends or a signal cancels it. A second SIGINT ends the process immediately."""
+def run_until_signal(platform: Coroutine[None, None, None], on_stopping: Callable[[bool], None]) -> None:
+    """Run `platform` until it ends or a signal cancels it. A second SIGINT ends the process immediately.
+
+    `on_stopping` is called with False on the first signal, and with True on a second SIGINT.
+    """
     import asyncio
 
     from veltrix.app.process import run_on_fast_loop
@@ -114,10 +117,10 @@ def run_until_signal(platform: Coroutine[None, None, None], stopping: Callable[[
             nonlocal stop_requested
             if not stop_requested:
                 stop_requested = True
-                stopping(False)
+                on_stopping(False)
                 task.cancel()
             elif signal_number == signal.SIGINT:
-                stopping(True)
+                on_stopping(True)
                 sys.stdout.flush()
                 os._exit(ExitCode.INTERRUPTED)
 
@@ -137,23 +140,24 @@ def run_until_signal(platform: Coroutine[None, None, None], stopping: Callable[[
 
 
 def _file_limit_remark(loaded: Loaded, limit: int | None) -> list[str]:
-    """Return a list with one warning if the open-file limit allows too few connections, else an empty
-    list.
-    """
+    """Return a warning, as a list, if the open-file limit allows too few connections."""
     from veltrix.app.connections import max_connections
     from veltrix.app.process import http_processes_of
     from veltrix.config import Source
 
     http, origins = loaded.config.http, loaded.origins
     maximums = {"http.held_requests_max": http.held_requests_max, "http.streams_max": http.streams_max}
-    explicit = {key: value for key, value in maximums.items() if origins[key].source is not Source.DEFAULT}
-    allowed = max(1, http_processes_of(http)) * max_connections(limit)
-    if limit is None or allowed >= (sum(explicit.values()) or _RECOMMENDED_CONNECTIONS):
+    explicit_maximums = {
+        key: value for key, value in maximums.items() if origins[key].source is not Source.DEFAULT
+    }
+    allowed_connections = max(1, http_processes_of(http)) * max_connections(limit)
+    if limit is None or allowed_connections >= (sum(explicit_maximums.values()) or _RECOMMENDED_CONNECTIONS):
         return []
-    wanted = explicit or maximums
+    reported = explicit_maximums or maximums
     return [
-        f"the open-file limit of {limit:,} allows about {allowed:,} connections, fewer than "
-        f"{' + '.join(wanted)} = {sum(wanted.values()):,} (raise it with ulimit -n, or add http.processes)"
+        f"the open-file limit of {limit:,} allows about {allowed_connections:,} connections, fewer than "
+        f"{' + '.join(reported)} = {sum(reported.values()):,} "
+        "(raise it with ulimit -n, or add http.processes)"
     ]
 
 
@@ -177,7 +181,7 @@ def print_page(out: Console, loaded: Loaded, started: Started, startup_s: float,
         ("Mail", mail),
         ("Configured", f"by {loaded.file}" if loaded.file else "by defaults (veltrix config show)"),
     ]
-    directory = "" if loaded.origins["data.directory"].source == "default" else f" --data {started.data}"
+    data_option = "" if loaded.origins["data.directory"].source == "default" else f" --data {started.data}"
     out.print(Text.assemble(("Veltrix", "bold"), f" {__version__} serves ({startup_s:.1f} s to start)"))
     out.print()
     for name, value in rows:
@@ -189,7 +193,7 @@ def print_page(out: Console, loaded: Loaded, started: Started, startup_s: float,
     else:
         out.print(Text(f"  Console: {started.url}/console"), soft_wrap=True)
     name = sys.argv[0] if Path(sys.argv[0]).name == "veltrix" and which("veltrix") is None else "veltrix"
-    out.print(Text(f"  For programs: {name} key create --organizer acme{directory}"), soft_wrap=True)
+    out.print(Text(f"  For programs: {name} key create --organizer acme{data_option}"), soft_wrap=True)
     out.print(Text("  Stop: Ctrl-C"))
     for remark in remarks:
         out.print(Text.assemble(("  Note: ", "yellow"), remark), soft_wrap=True)
@@ -233,7 +237,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     _log = get_logger("cluster")
     raise_file_limit()
 
-    def ready(running: Running) -> None:
+    def on_ready(running: Running) -> None:
         notify_systemd("READY=1")
         if logs_json:
             _log.info("running", kind=running.kind.value, member=running.member, watch=running.watch,
@@ -253,7 +257,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     from veltrix.app.cluster import run as run_process
     from veltrix.app.engines import Kind
 
-    run_until_signal(run_process(Kind(kind.value), loaded.config, ready=ready), stopping)
+    run_until_signal(run_process(Kind(kind.value), loaded.config, ready=on_ready), stopping)
     if not logs_json:
         console().print("Stopped.")
 

@@ -43,8 +43,10 @@ def setup(
     from veltrix.ops.server_setup.plan import PROGRAM, plan, require_supported_machine
     from veltrix.ops.server_setup.settings import plan_settings
 
-    named = {"smtp.host": smtp_host, "smtp.username": smtp_user, "replica.url": replica}
-    options = {key: value for key, value in named.items() if value} | dict(map(_parse_setting, more or ()))
+    named_settings = {"smtp.host": smtp_host, "smtp.username": smtp_user, "replica.url": replica}
+    options = {key: value for key, value in named_settings.items() if value} | dict(
+        map(_parse_setting, more or ())
+    )
     _check_arguments(domain.lower(), email)
     require_supported_machine()
     settings = plan_settings(SYSTEM_FILE, domain.lower(), email, options)
@@ -64,6 +66,7 @@ def setup(
         typer.secho(step.description, bold=True)
         if step.action:
             step.action()
+    # Both commands run and print their findings, but only `doctor` determines the exit code.
     *_, doctor_code = (
         subprocess.call([PROGRAM, *check, "--config", SYSTEM_FILE])  # noqa: S603 - our own arguments
         for check in (("config", "check", "--production"), ("doctor",))
@@ -98,12 +101,12 @@ def _ask_password(section: str) -> str:
 def _print_sign_in(config: Config) -> None:
     from veltrix.cli.members import with_sign_ins
 
-    async def invitation(sign_ins: SignIns) -> str:
-        console = f"{config.http.url()}/console"
+    async def sign_in_message(sign_ins: SignIns) -> str:
+        console_url = f"{config.http.url()}/console"
         if await sign_ins.members.has_any():
-            return f"Sign in at {console}"
+            return f"Sign in at {console_url}"
         # No member exists yet, so the link is not tied to an e-mail address.
-        link = f"{console}/sign-in/{await sign_ins.link('')}"
+        link = f"{console_url}/sign-in/{await sign_ins.link('')}"
         return f"Open this link to sign in. It works once, for 15 minutes:\n\n  {link}"
 
-    typer.echo(f"\n{with_sign_ins(config, invitation)}")
+    typer.echo(f"\n{with_sign_ins(config, sign_in_message)}")

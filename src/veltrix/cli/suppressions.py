@@ -176,8 +176,8 @@ def _process_report(config: Config, raw: bytes) -> Taken:
     try:
         return asyncio.run(main())
     except UnusableReport as unusable:
-        words = fault_text(REPORT_FAULT_CODES[unusable.fault], "en")
-        raise Failure(f"the report {words.fault}", words.remedy, ExitCode.UNUSABLE) from None
+        message = fault_text(REPORT_FAULT_CODES[unusable.fault], "en")
+        raise Failure(f"the report {message.fault}", message.remedy, ExitCode.UNUSABLE) from None
     except Problem as problem:
         failure = failure_of(problem)
         raise Failure(failure.message, failure.remedy, ExitCode.UNUSABLE) from None

@@ -48,7 +48,7 @@ def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
         console().print(f"No templates. The kinds are {kinds}.", markup=False, soft_wrap=True)
         return
     from rich.table import Table
-    from rich.text import Text as Words
+    from rich.text import Text as RichText
 
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Kind", "Locale", "Version", "Changed", "Subject"):
@@ -60,7 +60,7 @@ def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
             template["locale"],
             str(template["version"]),
             changed,
-            Words(template["subject"]),
+            RichText(template["subject"]),
         )
     print_table(table)
 
@@ -110,7 +110,7 @@ def save(
     as_json: Json = False,
 ) -> None:
     """Check and save a template. It is used for all further mails in this locale."""
-    saved = request_json("PUT", _path(kind, locale), url, key, _body(subject, text, html, None))
+    saved = request_json("PUT", _path(kind, locale), url, key, _body(subject, text, html, event=None))
     from veltrix.cli.common.output import print_json, print_text, warn
 
     for warning in saved["warnings"]:
@@ -194,7 +194,7 @@ def _path(kind: str, locale: str) -> str:
 
 
 def _body(subject: str | None, text: Path | None, html: Path | None, event: str | None) -> dict[str, Any]:
-    """The request body for the given options."""
+    """Build the request body from the options that are set, reading the text and HTML files."""
     fields: dict[str, Any] = {"subject": subject, "event": event}
     for name, file in (("text", text), ("html", html)):
         fields[name] = None if file is None else _read(file)

@@ -38,13 +38,13 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
     from veltrix.cli.common.failures import Failure, no_data
     from veltrix.cli.common.output import print_json
 
-    text = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
+    identifier = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
     if not config.clustered and not (config.data.directory / "ledger.db").is_file():
         raise no_data(config.data.directory, "ledger.db")
-    timeline = asyncio.run(_find(config, text))
+    timeline = asyncio.run(_find(config, identifier))
     if timeline is None:
         raise Failure(
-            f"there is no registration {text}",
+            f"there is no registration {identifier}",
             "check that it belongs to this deployment; for a request with response 202, use its token (d1…)",
             ExitCode.NEGATIVE,
         )
@@ -54,7 +54,7 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
         _print(timeline)
 
 
-async def _find(config: Config, text: str) -> RegistrationTimeline | None:
+async def _find(config: Config, identifier: str) -> RegistrationTimeline | None:
     import re
 
     from veltrix.cli.common.failures import Failure
@@ -63,16 +63,16 @@ async def _find(config: Config, text: str) -> RegistrationTimeline | None:
 
     async with opened_trace_stores(config) as (log, queries, deliveries, signer):
         sources = Sources(log, queries, deliveries)
-        if re.fullmatch(r"reg_[0-9a-f]{32}", text):
-            return await registration_timeline(sources, text)
-        link = signer.read_link(text)
+        if re.fullmatch(r"reg_[0-9a-f]{32}", identifier):
+            return await registration_timeline(sources, identifier)
+        link = signer.read_link(identifier)
         if link is not None:
             return await registration_timeline(sources, link.registration)
-        receipt = signer.read_receipt(text.partition(".")[0])
+        receipt = signer.read_receipt(identifier.partition(".")[0])
         if receipt is not None:
             return await _timeline_from_receipt(sources, receipt.command, receipt.partition, receipt.offset)
     raise Failure(
-        f"{text!r} is not a registration, link or token of this deployment",
+        f"{identifier!r} is not a registration, link or token of this deployment",
         "use an id such as reg_0191…, a link such as r1…, or the token after /v1/decisions/",
         ExitCode.USAGE,
     )
@@ -107,23 +107,23 @@ def _print(timeline: RegistrationTimeline) -> None:
     out = console()
     title = timeline.registration or "A command"
     out.print(Text.assemble((title, "bold"), f"  {timeline.status}  {timeline.event}"), soft_wrap=True)
-    untimed = False
+    has_untimed_steps = False
     for command in timeline.commands:
         out.print()
-        head = f"{command.kind or 'unreadable'}, partition {timeline.partition}, offset {command.offset}"
+        heading = f"{command.kind or 'unreadable'}, partition {timeline.partition}, offset {command.offset}"
         trace_id = f"  trace {command.trace_id}" if command.trace_id else ""
-        out.print(Text.assemble((head, "bold"), (f"  {command.command}{trace_id}", "dim")), soft_wrap=True)
+        out.print(Text.assemble((heading, "bold"), (f"  {command.command}{trace_id}", "dim")), soft_wrap=True)
         steps = with_elapsed_times(command.steps())
-        for step, after_ms in steps:
+        for step, elapsed_ms in steps:
             when = "now" if step.name in CURRENT_STATE else _format_time(step.at_ms)
-            untimed |= step.at_ms is None and step.name not in CURRENT_STATE
-            took = "" if after_ms is None else f"{after_ms / 1000:+.3f} s"
+            has_untimed_steps |= step.at_ms is None and step.name not in CURRENT_STATE
+            elapsed = "" if elapsed_ms is None else f"{elapsed_ms / 1000:+.3f} s"
             label, detail = step.displayed()
-            out.print(Text(f"  {when:<24}{took:>11}  {label:<12}{detail}"), soft_wrap=True)
+            out.print(Text(f"  {when:<24}{elapsed:>11}  {label:<12}{detail}"), soft_wrap=True)
         times = [step.at_ms for step, _ in steps if step.at_ms is not None]
         if len(times) > 1:
             out.print(Text(f"  {'total':<24}{(max(times) - times[0]) / 1000:>10.3f} s", style="bold"))
-    if untimed:
+    if has_untimed_steps:
         out.print()
         out.print(Text("Steps without a time happened between the steps around them.", style="dim"))
 

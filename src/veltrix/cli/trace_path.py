@@ -117,9 +117,9 @@ def _outcome(decision: Decision) -> str:
 
 
 def _facts(decision: Decision) -> str:
-    last = decision.first_seq + decision.facts - 1
+    last_seq = decision.first_seq + decision.facts - 1
     is_single = decision.facts == 1
-    return f"fact {last}" if is_single else f"facts {decision.first_seq} to {last}"
+    return f"fact {last_seq}" if is_single else f"facts {decision.first_seq} to {last_seq}"
 
 
 def _code(attempt: AttemptRow) -> str:
@@ -170,8 +170,8 @@ def with_elapsed_times(steps: Sequence[Step]) -> list[tuple[Step, int | None]]:
     for step in steps:
         if step.name == "planned":
             previous_ms = notices_start_ms = previous_ms if notices_start_ms is None else notices_start_ms
-        known = step.at_ms is not None and previous_ms is not None
-        pairs.append((step, step.at_ms - previous_ms if known else None))  # type: ignore[operator] # known
+        has_both_times = step.at_ms is not None and previous_ms is not None
+        pairs.append((step, step.at_ms - previous_ms if has_both_times else None))  # type: ignore[operator]
         previous_ms = step.at_ms if step.at_ms is not None else previous_ms
     return pairs
 
@@ -196,13 +196,13 @@ async def registration_timeline(sources: Sources, registration: str) -> Registra
         return None
     partition = partition_of(registration)
     notice_filter = NoticeFilter(registration=registration)
-    notices = await sources.deliveries.search(notice_filter, None, NOTICES_MAX)
+    notices = await sources.deliveries.search(notice_filter, before=None, limit=NOTICES_MAX)
     offsets = {stored.undrawn_arrival}
     by_offset: dict[int, list[Delivery]] = {}
     for delivery in reversed(notices):
         seq = delivery.notice.seq
         # Read the one fact that caused the notice, to find the log offset of its command.
-        facts = await sources.queries.facts(partition, seq - 1, 1)
+        facts = await sources.queries.facts(partition, seq - 1, limit=1)
         if facts and facts[0].seq == seq:
             offsets.add(facts[0].offset)
             by_offset.setdefault(facts[0].offset, []).append(delivery)
@@ -219,14 +219,15 @@ async def command_timeline(
 ) -> RegistrationTimeline:
     """Build the timeline of the command's registration, or of the command alone if it has no registration."""
     decided = await sources.queries.decision(command)
-    if decided is not None and decided[0].subject.startswith(REGISTRATION):
-        timeline = await registration_timeline(sources, decided[0].subject)
+    decision = None if decided is None else decided[0]
+    if decision is not None and decision.subject.startswith(REGISTRATION):
+        timeline = await registration_timeline(sources, decision.subject)
         if timeline is not None:
             return timeline
     head = await sources.queries.head(partition)
-    command_offset = offset if decided is None else decided[0].offset
-    trace = await _trace_command(sources, partition, command_offset, head, ())
-    event = "" if decided is None else decided[0].event
+    command_offset = offset if decision is None else decision.offset
+    trace = await _trace_command(sources, partition, command_offset, head, notices=())
+    event = "" if decision is None else decision.event
     return RegistrationTimeline(
         "", "undecided" if trace.decision is None else "no registration", event, partition, [trace]
     )
@@ -245,7 +246,7 @@ async def _trace_command(
     decided = await sources.queries.decision(envelope.id) if envelope is not None else None
     decision = decided[0] if decided is not None else None
     # `head` is the partition's stored position; `relayed_seq` is the number of its last published fact.
-    relayed = head.relayed_seq if head is not None else 0
+    last_published_seq = head.relayed_seq if head is not None else 0
     trace = CommandTrace(
         offset,
         envelope.kind if envelope is not None else "",
@@ -254,13 +255,13 @@ async def _trace_command(
         envelope.stamp_ms if envelope is not None else None,
         record.append_ms if record is not None else None,
         decision,
-        decision is not None and relayed >= decision.first_seq + decision.facts - 1,
+        decision is not None and last_published_seq >= decision.first_seq + decision.facts - 1,
     )
     if decision is not None:
-        last = decision.first_seq + decision.facts - 1
-        times = await sources.queries.times(partition, decision.offset, last)
-        trace.committed_ms = times[0]
-        trace.published_ms = times[1] if trace.published and decision.facts else None
+        last_seq = decision.first_seq + decision.facts - 1
+        trace.committed_ms, published_ms = await sources.queries.times(partition, decision.offset, last_seq)
+
+        trace.published_ms = published_ms if trace.published and decision.facts else None
     else:
         trace.undecided_before = max(0, offset - (head.next_offset if head is not None else 0))
     for delivery in notices:

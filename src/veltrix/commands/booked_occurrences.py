@@ -217,7 +217,7 @@ class BookingLookup:
             return []
         organizer = (await self._event_cache.find(registration.event)).event.organizer
         ids = await self.related_registration_ids(organizer, registration)
-        known, registrations = set(ids), list[Registration]()
+        known_ids, registrations = set(ids), list[Registration]()
         for registration_id in ids:
             loaded = (
                 registration
@@ -227,10 +227,14 @@ class BookingLookup:
             if loaded is None or len(registrations) >= limits.ORDER_REGISTRATIONS_MAX:
                 continue
             registrations.append(loaded)
-            rebooked = [loaded.account.rebooked.to] if loaded.account and loaded.account.rebooked else []
+            rebooked_ids = [loaded.account.rebooked.to] if loaded.account and loaded.account.rebooked else []
             # Extending `ids` makes this loop visit the newly found registrations too.
-            ids += [key for key in (*transferred_registration_ids(loaded), *rebooked) if key not in known]
-            known.update(ids[len(known) :])
+            ids += [
+                new_id
+                for new_id in (*transferred_registration_ids(loaded), *rebooked_ids)
+                if new_id not in known_ids
+            ]
+            known_ids.update(ids[len(known_ids) :])
         return registrations
 
     async def holds_pass(self, visit: Registration) -> bool:
@@ -261,9 +265,11 @@ class BookingLookup:
             and not await self._series_reader.is_sold_individually(this_occurrence.event)
         ):
             return cancelled
-        undecided = bool(this_occurrence.statement.undecided_minor)
+        is_fee_undecided = bool(this_occurrence.statement.undecided_minor)
         same_state = [
-            occurrence for occurrence in paid if bool(occurrence.statement.undecided_minor) == undecided
+            occurrence
+            for occurrence in paid
+            if bool(occurrence.statement.undecided_minor) == is_fee_undecided
         ]
         return same_state if this_occurrence.was_paid else [this_occurrence]
 
@@ -305,29 +311,33 @@ class BookingLookup:
             return await self._bookings.get(organizer, record.value.instead_of)
         return record
 
-    async def settle_after_payment(self, paid: Registration, shares: Iterable[DecidedCommand]) -> None:
+    async def settle_after_payment(
+        self, paid_registration: Registration, shares: Iterable[DecidedCommand]
+    ) -> None:
         """Schedule an unfinished booking for background processing after a payment.
 
         A payment is split among the booking's registrations, and `shares` are the results of recording its
         parts. If the booking had been released and the payment reinstated some occurrences, the booking is
         reopened, so that finally either all of its occurrences are confirmed or none.
         """
-        organizer = (await self._event_cache.find(paid.event)).event.organizer
-        confirmed = {
+        organizer = (await self._event_cache.find(paid_registration.event)).event.organizer
+        confirmed_ids = {
             share.decision.subject
             for share in shares
             if share.own is not None and share.own.fact.kind is FactKind.REGISTRATION_CONFIRMED
         }
         # Retry if the booking is changed concurrently. Setting `due_ms` schedules its processing.
-        while paid.booking is not UNSET and (record := await self._bookings.get(organizer, paid.booking)):
+        while paid_registration.booking is not UNSET and (
+            record := await self._bookings.get(organizer, paid_registration.booking)
+        ):
             booking = record.value
-            # `announced` lists the registrations with a queued confirmation mail, if a bank transfer came in
-            # parts.
+            # If a bank transfer arrived in parts, `announced` lists the registrations that confirmation mails
+            # have covered so far. Such a booking is not final, because a payment may confirm more.
             is_final = booking.stage is BookingStage.CONFIRMED and not booking.announced
-            if is_final or not (record.document.due_ms or confirmed):
+            if is_final or not (record.document.due_ms or confirmed_ids):
                 return
             stage = BookingStage.RELEASING if booking.stage is BookingStage.RELEASED else booking.stage
-            booking = replace(booking, stage=stage, paid=sorted({*booking.paid, *confirmed}))
+            booking = replace(booking, stage=stage, paid=sorted({*booking.paid, *confirmed_ids}))
             if await self._bookings.change(record, booking, due_ms=self._ports.clock.now_ms()):
                 return
 
@@ -389,9 +399,7 @@ async def is_same_person(vault: Vault, registration: Registration, other: Regist
 
 
 async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> bool:
-    """Return whether the holder of `visit` also holds the multi-visit pass (`card`) that it was booked
-    with.
-    """
+    """Return whether the holder of `visit` also holds the pass that was used to book it."""
     visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.card)
     return (
         visit_pass is not None
@@ -430,12 +438,12 @@ def refund_and_fee_if_cancelled(
             event, registration, {ticket.number for ticket in registration.active_tickets()}, now_ms
         )
         before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
-        own_fee_minor = after.fee_minor - before.fee_minor
+        standalone_fee_minor = after.fee_minor - before.fee_minor
         # The amount that the cancellation frees, which is split into a fee and a refund.
-        released_minor = own_fee_minor + after.owed_minor - before.owed_minor
-        share_minor = min(released_minor, fees.get(registration.id, own_fee_minor))
-        refund_minor += before.owed_minor + released_minor - share_minor
-        fee_minor += share_minor
+        released_minor = standalone_fee_minor + after.owed_minor - before.owed_minor
+        charged_fee_minor = min(released_minor, fees.get(registration.id, standalone_fee_minor))
+        refund_minor += before.owed_minor + released_minor - charged_fee_minor
+        fee_minor += charged_fee_minor
     return refund_minor, fee_minor
 
 

@@ -21,25 +21,25 @@ class CacheUpdates:
         self._waitlists = waitlists
         self._watchers: dict[str, Callable[[], None]] = {}
 
-    def apply(self, fact: NumberedFact) -> None:
+    def apply(self, numbered_fact: NumberedFact) -> None:
         """Update the caches, then call the event's watcher."""
-        event = fact.fact.event
-        if fact.fact.event_after is not None:
-            self._event_cache.apply(fact)
-        elif event in self._waitlists.by_event:
-            self._waitlists.apply(fact)
-        if event in self._watchers:
-            self._watchers[event]()
+        event_id = numbered_fact.fact.event
+        if numbered_fact.fact.event_after is not None:
+            self._event_cache.apply(numbered_fact)
+        elif event_id in self._waitlists.by_event:
+            self._waitlists.apply(numbered_fact)
+        if event_id in self._watchers:
+            self._watchers[event_id]()
 
     def forget(self, partition: int) -> None:
         """Invalidate the cached data of a log partition, after some of its facts were missed."""
         self._event_cache.mark_stale(partition)
         self._waitlists.drop_partition(partition)
 
-    def watch(self, event: str, on_fact: Callable[[], None]) -> None:
+    def watch(self, event_id: str, on_fact: Callable[[], None]) -> None:
         """Call `on_fact` after each fact about the event. An event has at most one watcher."""
-        self._watchers[event] = on_fact
+        self._watchers[event_id] = on_fact
 
-    def unwatch(self, event: str) -> None:
+    def unwatch(self, event_id: str) -> None:
         """Remove the event's watcher."""
-        del self._watchers[event]
+        del self._watchers[event_id]

@@ -29,9 +29,11 @@ def resolve_code_name(cached_event: CachedEvent, text: str) -> str:
     for code in bare_codes(text) if spec.code_batches else ():
         if single_use_name := find_single_use(cached_event.hashes, spec.code_batches, code):
             return single_use_name
-    known = {code.hash for code in spec.access_codes}
-    loose_hashes = map(cached_event.hashes.access_code, dict.fromkeys(loose_spellings(text)) if known else ())
-    return next((code_hash for code_hash in loose_hashes if code_hash in known), hashes[0])
+    event_code_hashes = {code.hash for code in spec.access_codes}
+    loose_hashes = map(
+        cached_event.hashes.access_code, dict.fromkeys(loose_spellings(text)) if event_code_hashes else ()
+    )
+    return next((code_hash for code_hash in loose_hashes if code_hash in event_code_hashes), hashes[0])
 
 
 class AccessCodeLookup:

@@ -1,7 +1,7 @@
 """Builds the HTTP response to an accepted command (a request to change something).
 
-The response is built from the stored outcome, the decision, so a retried request gets the same response.
-`decided.own` is the fact that holds the event or registration after the command, or None if nothing changed.
+The response is built from the stored outcome, the decision, so a retried request gets the same response. A
+command's result fact holds the event or registration after the change, and is None if nothing changed.
 `generated_key` is the Idempotency-Key if the server generated it.
 
 `registration.seats` holds the tickets and add-ons. A ticket's `category` is its type, and `spot` its seat.
@@ -132,15 +132,17 @@ class DecisionResponses:
     ) -> JsonResponse[Any]:
         """Build the response for a new registration, with the holder's secret link to it."""
         result_fact = decided.own
-        assert result_fact is not None, "a registration has its fact"
+        assert result_fact is not None, "an accepted registration always produces a fact"
         registration = result_fact.fact.registration
-        assert registration is not None, "a registration has its fact"
-        ahead = None
+        assert registration is not None, "the fact contains the new registration"
+        ahead_on_waitlist = None
         if registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await self._waitlists.ahead(registration, result_fact.partition)
+            ahead_on_waitlist = await self._waitlists.ahead(registration, result_fact.partition)
         # `holder` is a counter of transfers, so the link stops working when the registration is transferred.
         link = self._signer.link(registration.id, registration.holder)
-        registration_body = add_details(registration_out(registration, self._signer, ahead), registration)
+        registration_body = add_details(
+            registration_out(registration, self._signer, ahead_on_waitlist), registration
+        )
         registration_body.payment = opening_balance_out(registration)
         if api_key:
             registration_body.order = order_of(registration)
@@ -225,7 +227,7 @@ class DecisionResponses:
     ) -> JsonResponse[Any]:
         result_fact = decided.own
         assert result_fact is not None and result_fact.fact.registration is not None, (
-            "a check-in has its fact"
+            "an accepted check-in produces a fact with the registration"
         )
         registration, number = result_fact.fact.registration, result_fact.fact.seat
         index, ticket = next(

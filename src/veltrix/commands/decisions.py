@@ -2,7 +2,7 @@
 
 A write request is appended to a partitioned log as a command. Its outcome, the decision, is stored later in
 the ledger database. The token contains a receipt (the command's id and log position) and the start of the
-request body's fingerprint. `gateway.held` counts the requests that are waiting for a decision.
+request body's fingerprint.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ class DecisionOperations:
         decided = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
         if decided is not None:
             decided.replayed = receipt.offset not in (decided.decision.offset, OFFSET_UNKNOWN)
-            # An accepted command without a fact (`own`) changed nothing.
+            # An accepted command without a result fact changed nothing.
             if decided.own is None and decided.decision.outcome is Outcome.ACCEPTED:
                 await self._check_holder(decided.decision)
             return decided
@@ -140,17 +140,19 @@ class DecisionOperations:
         if registration is None or version_before(registration.holder, registration.holder_skips) == 0:
             return
         # A decision dated in the future came from a wrong clock, so its time cannot show what happened first.
-        before_ms = 0 if decision.log_time_ms > self._clock.now_ms() else decision.log_time_ms
-        if registration.changed_ms >= before_ms and not await self._had_same_holder(registration, decision):
+        decided_ms = 0 if decision.log_time_ms > self._clock.now_ms() else decision.log_time_ms
+        if registration.changed_ms >= decided_ms and not await self._had_same_holder(registration, decision):
             raise Problem("link_replaced")
 
     async def _had_same_holder(self, registration: Registration, decision: Decision) -> bool:
         """Whether the ledger shows that the current holder already had the registration at this decision.
         Compares offsets, because several decisions can have the same timestamp."""
-        async for earlier, own_fact in history_of(self._queries, registration.event, registration.person):
-            if earlier.offset >= decision.offset:
+        async for earlier_decision, result_fact in history_of(
+            self._queries, registration.event, registration.person
+        ):
+            if earlier_decision.offset >= decision.offset:
                 break
-            state = own_fact.fact.registration if own_fact else None
+            state = result_fact.fact.registration if result_fact else None
             if state is not None and (state.id, state.holder) == (registration.id, registration.holder):
                 return True
         return False

@@ -118,7 +118,6 @@ class CommandGateway:
         self._on_fact = on_fact
         self._on_sweep = on_sweep
         self._on_progress = on_progress
-        """Called when a partition's position moves."""
 
     async def start(self) -> None:
         """Read each partition's offsets, and start listening for replies.
@@ -162,7 +161,7 @@ class CommandGateway:
             envelope = await self._adapt_to_rules_version(partition, envelope)
         self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)
         record = Record(encode_command(envelope), trace, self._replies.address)
-        if len(record.value) > limits.RECORD_MAX_BYTES:  # some short bodies make long commands
+        if len(record.value) > limits.RECORD_MAX_BYTES:  # a command can be much larger than its request
             raise Problem("body_too_large", params={"most_bytes": limits.BODY_MAX_BYTES})
         began_s = self._clock.monotonic_s()
         key = envelope.id + envelope.fingerprint
@@ -338,7 +337,7 @@ class CommandGateway:
         self._meters.turned_away(code)
         _log.debug("turned_away", reason=code, partition=progress.partition)
         wait_s = progress.estimated_wait_s(progress.end_offset)
-        if wait_s is None:  # no rate yet, or hardly any
+        if wait_s is None:  # the decision rate is unknown, or too low for an estimate
             wait_s = _RETRY_AFTER_MAX_S if progress.rate_per_s else 1.0
         return Problem(code).retry_after(max(1, min(_RETRY_AFTER_MAX_S, round(wait_s / 2))))
 
@@ -442,10 +441,10 @@ class CommandGateway:
         stored = await self._queries.decision(command)
         if stored is None:
             return None
-        decision, own_fact = stored
+        decision, result_fact = stored
         if not decision.fingerprint.startswith(fingerprint):
             raise Problem("key_reused")
-        return DecidedCommand(decision, own_fact, replayed=True)
+        return DecidedCommand(decision, result_fact, replayed=True)
 
     async def _after_timeout(
         self, envelope: Envelope, progress: PartitionProgress, offset: int

@@ -13,14 +13,18 @@ from dataclasses import dataclass
 from enum import IntEnum, auto
 from typing import Final
 
-_STARTS_PER_STEP: Final = 50  # their work takes about 15 ms
+_STARTS_PER_STEP: Final = 50  # starting this many registrations takes about 15 ms
 _STARTS_BESIDE_OTHERS: Final = 5
 """Replaces `_STARTS_PER_STEP` while requests other than registrations are running."""
 _READS_PER_START: Final = 2
 """How many registration requests are parsed for each registration that starts."""
 _OTHERS_PER_STEP: Final = 8  # a buyer's own page takes about 1 ms
 _BYPASSES_PER_STEP: Final = 10
-_STEPS_YIELDED_MAX: Final = 12  # enough for the pages that one step's registrations lead to, twice over
+_STEPS_YIELDED_MAX: Final = 12
+"""How many consecutive steps a queue may skip in favour of queues with a higher priority.
+
+This is about twice the number of steps needed to serve the result pages of one step's registrations.
+"""
 _SAMPLE_MAX: Final = 10_000
 """`DemandEstimator` resets its counts after this many registrations."""
 
@@ -69,46 +73,50 @@ class _Queue:
         self._turns: deque[asyncio.Future[None]] = deque()
 
     async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
-        waiting_for = self.waiting_for
+        waiting_by_group = self.waiting_for
         if not self._stepping:
             self._stepping = True
             asyncio.get_running_loop().call_soon(self._next_step)
-        if waiting_for and group_key not in waiting_for and self._bypassed_in_step < _BYPASSES_PER_STEP:
+        if (
+            waiting_by_group
+            and group_key not in waiting_by_group
+            and self._bypassed_in_step < _BYPASSES_PER_STEP
+        ):
             self._bypassed_in_step += 1
             return
         if queue_entry is not None:
             queue_entry.number = self.arrived
         self.arrived += 1
-        if not waiting_for and self._released_in_step < self._per_step():
+        if not waiting_by_group and self._released_in_step < self._per_step():
             self._released_in_step += 1
             self.departed += 1
             return
-        turn = asyncio.get_running_loop().create_future()
-        self._turns.append(turn)
-        waiting_for[group_key] += 1
+        waiter = asyncio.get_running_loop().create_future()
+        self._turns.append(waiter)
+        waiting_by_group[group_key] += 1
         try:
-            await turn
+            await waiter
         finally:
             self.departed += 1
-            waiting_for[group_key] -= 1
-            if not waiting_for[group_key]:
-                del waiting_for[group_key]
+            waiting_by_group[group_key] -= 1
+            if not waiting_by_group[group_key]:
+                del waiting_by_group[group_key]
 
     def _next_step(self) -> None:
-        turns, self._bypassed_in_step = self._turns, 0
+        waiters, self._bypassed_in_step = self._turns, 0
         if self._steps_yielded < _STEPS_YIELDED_MAX and any(queue.waiting_for for queue in self._yields_to):
             self._steps_yielded += 1
             self._released_in_step = 0
         else:
             self._steps_yielded = 0
-            self._released_in_step = min(self._per_step(), len(turns))
-        self._stepping = bool(turns)
-        if turns:
+            self._released_in_step = min(self._per_step(), len(waiters))
+        self._stepping = bool(waiters)
+        if waiters:
             asyncio.get_running_loop().call_soon(self._next_step)
         for _ in range(self._released_in_step):
-            turn = turns.popleft()
-            if not turn.done():  # otherwise its client has disconnected
-                turn.set_result(None)
+            waiter = waiters.popleft()
+            if not waiter.done():  # otherwise its client has disconnected
+                waiter.set_result(None)
 
 
 class Intake:
@@ -126,9 +134,11 @@ class Intake:
         self.other_requests = 0
         self._unread = _Queue(lambda: _READS_PER_START * self._starts_per_step())
         results, others = _Queue(lambda: _OTHERS_PER_STEP), _Queue(lambda: _OTHERS_PER_STEP)
-        self._unstarted = _Queue(self._starts_per_step, [results])
+        self._unstarted = _Queue(self._starts_per_step, yields_to=[results])
         self._queues = {
-            Stage.ARRIVAL: _Queue(lambda: _OTHERS_PER_STEP, [results, self._unstarted, self._unread, others]),
+            Stage.ARRIVAL: _Queue(
+                lambda: _OTHERS_PER_STEP, yields_to=[results, self._unstarted, self._unread, others]
+            ),
             Stage.ORDER: self._unread,
             Stage.RESULT: results,
             Stage.OTHER: others,

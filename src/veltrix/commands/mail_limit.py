@@ -116,10 +116,10 @@ class MailRequest(msgspec.Struct, frozen=True, array_like=True):
         same_allowance = [other for other in requests if other.allowance is self.allowance]
         if self.allowance is not Allowance.TICKETS:
             return sum(other.mails for other in same_allowance) < limits.MAILS_PER_MAILBOX_MAX
-        in_event = sum(other.event == self.event for other in same_allowance) if self.event else 0
+        same_event_count = sum(other.event == self.event for other in same_allowance) if self.event else 0
         return (
             len(same_allowance) < limits.TICKET_MAILS_PER_MAILBOX_MAX
-            and in_event < limits.MAILS_PER_MAILBOX_MAX
+            and same_event_count < limits.MAILS_PER_MAILBOX_MAX
         )
 
 
@@ -163,21 +163,26 @@ class MailLimit:
             if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
                 await self._mark_as_combined(envelope, mailboxes)
 
-    async def check_rebooking(self, organizer: str, registration: Registration, to: str) -> None:
+    async def check_rebooking(self, organizer: str, registration: Registration, target_event: str) -> None:
         """Count the mails of a rebooking to another event. Its job calls `mark_rebooking` later."""
         if self._settings.current.limit_per_recipient:
             request = MailRequest(
-                Allowance.TICKETS, f"{registration.id} {to}", self._ports.clock.now_ms(), to
+                Allowance.TICKETS,
+                f"{registration.id} {target_event}",
+                self._ports.clock.now_ms(),
+                target_event,
             )
-            boxes = [registration.box, *(ticket.box for ticket in registration.active_tickets())]
-            emails = await self._emails(registration.event, boxes)
+            payloads = [registration.box, *(ticket.box for ticket in registration.active_tickets())]
+            emails = await self._emails(registration.event, payloads)
             if mailboxes := await self._mailboxes_over_limit(organizer, emails, request):
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
 
-    async def mark_rebooking(self, envelope: Envelope, old: Registration) -> None:
+    async def mark_rebooking(self, envelope: Envelope, rebooked: Registration) -> None:
         """Mark the people that `check_rebooking` found over the limit in the new registration's command."""
         if self._settings.current.limit_per_recipient:
-            withheld = await self._withheld.recipients(envelope.organizer, [f"{old.id} {envelope.event}"])
+            withheld = await self._withheld.recipients(
+                envelope.organizer, [f"{rebooked.id} {envelope.event}"]
+            )
             for mailboxes in withheld.values():
                 await self._mark_as_combined(envelope, mailboxes)
 
@@ -196,8 +201,8 @@ class MailLimit:
             request = self._request(Allowance.TICKETS, envelope)
             if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
                 await self._mark_as_combined(envelope, mailboxes)
-        is_about_money = isinstance(command, Cancel) and statement_of(event, registration).payments
-        if isinstance(command, _WITH_RECEIPT) and not is_about_money:
+        cancels_paid_order = isinstance(command, Cancel) and statement_of(event, registration).payments
+        if isinstance(command, _WITH_RECEIPT) and not cancels_paid_order:
             await self._count_receipts(envelope, registration)
 
     def _applies_to(self, envelope: Envelope) -> bool:
@@ -206,8 +211,8 @@ class MailLimit:
     def _request(self, allowance: Allowance, envelope: Envelope, event: str = "") -> MailRequest:
         return MailRequest(allowance, envelope.id, self._ports.clock.now_ms(), event)
 
-    async def _emails(self, event: str, boxes: Sequence[EncryptedPayload | None]) -> list[str]:
-        people = await decrypt_payloads(self._ports.vault, event, boxes)
+    async def _emails(self, event: str, payloads: Sequence[EncryptedPayload | None]) -> list[str]:
+        people = await decrypt_payloads(self._ports.vault, event, payloads)
         return [person.email for person in people if person is not None and person.email]
 
     async def _admit_or_raise(self, emails: Iterable[str], request: MailRequest) -> None:
@@ -252,22 +257,22 @@ class MailLimit:
             _log.warning("mails_not_counted", error=str(error))
 
     async def _mark_payload(
-        self, envelope: Envelope, person_hash: str, box: EncryptedPayload, mailboxes: Sequence[str]
+        self, envelope: Envelope, person_hash: str, payload: EncryptedPayload, mailboxes: Sequence[str]
     ) -> EncryptedPayload:
         """Return the payload re-encrypted with the `combined` mark, if the person's mailbox is listed.
 
         The combined mail is stored before the command, so that no crash leaves a ticket without any mail.
         """
         organizer, event = envelope.organizer, envelope.event
-        keys = await self._ports.vault.keys([box.key_id])
-        person = decrypt_payload(box, event, keys.get(box.key_id))
+        keys = await self._ports.vault.keys([payload.key_id])
+        person = decrypt_payload(payload, event, keys.get(payload.key_id))
         if person is None or (mailbox := self._withheld.mailbox(person.email)) not in mailboxes:
-            return box
+            return payload
         await self._withheld.add_combined(organizer, mailbox, event, person_hash, self._ports.clock.now_ms())
         await self._mailer.send(organizer, event, person)
         person.combined, nonce = mailbox, self._ports.entropy.token(NONCE_BYTES)
         return encrypt_person(
-            person, keys[box.key_id], nonce, event, box.command, box.key_id, box.form_version
+            person, keys[payload.key_id], nonce, event, payload.command, payload.key_id, payload.form_version
         )
 
     async def _count_receipts(self, envelope: Envelope, registration: Registration) -> None:
@@ -275,8 +280,8 @@ class MailLimit:
         request = self._request(Allowance.RECEIPTS, envelope)
         withheld = [
             person
-            for person, box in _receipt_recipients(envelope, registration).items()
-            for email in await self._emails(envelope.event, [box])
+            for person, payload in _receipt_recipients(envelope, registration).items()
+            for email in await self._emails(envelope.event, [payload])
             if not await self._admit(email, request, envelope.organizer)
         ]
         if withheld:
@@ -303,15 +308,15 @@ class MailLimit:
 
         The first request stays in memory until a second arrives, so that a rush needs no reads or writes.
         """
-        seen = self._seen.get(mailbox)
-        if seen is not None and seen.at_ms > request.at_ms - limits.MAIL_LIMIT_WINDOW_MS:
-            if seen.unstored is None:
+        first_mail = self._seen.get(mailbox)
+        if first_mail is not None and first_mail.at_ms > request.at_ms - limits.MAIL_LIMIT_WINDOW_MS:
+            if first_mail.unstored is None:
                 return False
-            if request.is_repeated_in([seen.unstored]):
+            if request.is_repeated_in([first_mail.unstored]):
                 return True
-            self._seen[mailbox] = _FirstTicketMail(seen.at_ms, None)
-            if await self._still_counts(seen.unstored, request.at_ms):
-                await self._count(mailbox, seen.unstored)
+            self._seen[mailbox] = _FirstTicketMail(first_mail.at_ms, None)
+            if await self._still_counts(first_mail.unstored, request.at_ms):
+                await self._count(mailbox, first_mail.unstored)
                 return False
         self._seen[mailbox] = _FirstTicketMail(request.at_ms, request)
         if len(self._seen) > limits.MAILBOXES_REMEMBERED_MAX:
@@ -349,9 +354,10 @@ class MailLimit:
         decided = await self._ports.queries.decision(request.id)
         if decided is None:
             return now_ms < request.at_ms + limits.MAIL_UNDECIDED_COUNTED_MS
-        if decided[0].outcome is not Outcome.ACCEPTED:
+        decision, _ = decided
+        if decision.outcome is not Outcome.ACCEPTED:
             return False
-        return not (request.event and await self._is_paid(decided[0].subject))
+        return not (request.event and await self._is_paid(decision.subject))
 
     async def _is_paid(self, registration_id: str) -> bool:
         registration = await self._ports.queries.registration(registration_id)
@@ -371,13 +377,13 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
     """Return the encrypted data of the contact and of the affected ticket's guest, by person hash."""
     command = envelope.body
     number = envelope.seat or getattr(command, "seat", None)
-    tickets = {number} | {
+    ticket_numbers = {number} | {
         ticket.addon.ticket for ticket in registration.seats if ticket.number == number and ticket.addon
     }
     recipients = {
         ticket.person: ticket.box
         for ticket in registration.seats
-        if ticket.number in tickets and ticket.person is not UNSET and ticket.box is not None
+        if ticket.number in ticket_numbers and ticket.person is not UNSET and ticket.box is not None
     }
     if isinstance(command, ChangeAnswers) and envelope.seat is not None:
         return recipients

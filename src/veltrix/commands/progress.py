@@ -12,7 +12,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.observability.lag import Lag
@@ -34,6 +34,13 @@ _RUSH_MIN: Final = 500
 """After this many decisions, the ramp-up is over and the rate counts as steady."""
 _RUSH_MIN_S: Final = 1.0
 """A rush must be steady for this long before its rate is used to estimate the next rush."""
+
+
+class _Sample(NamedTuple):
+    """A partition's next undecided offset at a moment."""
+
+    at_s: float
+    offset: int
 
 
 class PartitionProgress:
@@ -74,11 +81,11 @@ class PartitionProgress:
         self._moved_offset = 0
         self._lag = Lag()
         self._last_rush_per_s = 0.0
-        # The (time, next offset) at which the current rush began, and at which its ramp-up ended.
-        self._busy_since: tuple[float, int] | None = None
-        self._steady_since: tuple[float, int] | None = None
+        # When the current rush began, and when its ramp-up ended.
+        self._busy_since: _Sample | None = None
+        self._steady_since: _Sample | None = None
         self._last_ramp_up_s = self._ramp_up_left_s = 0.0
-        self._samples: deque[tuple[float, int]] = deque()
+        self._samples: deque[_Sample] = deque()
         # The log offsets of the new registrations that this process appended, by event id.
         self._by_event: dict[str, deque[int]] = {}
 
@@ -96,14 +103,14 @@ class PartitionProgress:
             offsets.popleft()
         return len(offsets)
 
-    def record_append(self, offset: int, newcomer_to: str = "") -> None:
-        """Record an append at `offset`. For a new registration, `newcomer_to` is its event id."""
+    def record_append(self, offset: int, registration_event: str = "") -> None:
+        """Record an append at `offset`. For a new registration, `registration_event` is its event id."""
         if offset >= self.end_offset:
             self.end_offset = offset + 1
-        if newcomer_to:
-            offsets = self._by_event.get(newcomer_to)
+        if registration_event:
+            offsets = self._by_event.get(registration_event)
             if offsets is None:
-                offsets = self._by_event[newcomer_to] = deque()
+                offsets = self._by_event[registration_event] = deque()
             offsets.append(offset)
 
     def record_rules_version(self, rules_version: int) -> None:
@@ -160,65 +167,69 @@ class PartitionProgress:
             if (
                 steady_since is not None
                 and self._busy_since is not None
-                and now_s - steady_since[0] >= _RUSH_MIN_S
+                and now_s - steady_since.at_s >= _RUSH_MIN_S
             ):
-                self._last_ramp_up_s = max(steady_since[0] - self._busy_since[0], _RAMP_UP_MIN_S)
-                self._last_rush_per_s = (self.next_offset - steady_since[1]) / (now_s - steady_since[0])
+                self._last_ramp_up_s = max(steady_since.at_s - self._busy_since.at_s, _RAMP_UP_MIN_S)
+                self._last_rush_per_s = (self.next_offset - steady_since.offset) / (now_s - steady_since.at_s)
             self.rate_per_s = self._last_rush_per_s or self.rate_per_s
             self._samples.clear()
             self._busy_since = self._steady_since = None
             self._ramp_up_left_s = 0.0
             return
         if self._busy_since is None:
-            self._busy_since = now_s, self.next_offset
-        if steady_since is None and self.next_offset - self._busy_since[1] >= _RUSH_MIN:
-            steady_since = self._steady_since = now_s, self.next_offset
+            self._busy_since = _Sample(now_s, self.next_offset)
+        if steady_since is None and self.next_offset - self._busy_since.offset >= _RUSH_MIN:
+            steady_since = self._steady_since = _Sample(now_s, self.next_offset)
             if self._last_rush_per_s:
                 self._samples.clear()
-        ramp_up_s = (now_s if steady_since is None else steady_since[0]) - self._busy_since[0]
+        ramp_up_s = (now_s if steady_since is None else steady_since.at_s) - self._busy_since.at_s
         self._ramp_up_left_s = 0.0
         if not self._last_rush_per_s:
             self._update_first_rush_rate(now_s, crowded=crowded)
             return
-        slowdown = self._last_ramp_up_s / max(ramp_up_s, _RAMP_UP_MIN_S)
+        relative_speed = self._last_ramp_up_s / max(ramp_up_s, _RAMP_UP_MIN_S)
         if steady_since is None:
             self._ramp_up_left_s = max(0.0, self._last_ramp_up_s - ramp_up_s)
-            self.rate_per_s = self._last_rush_per_s * min(1.0, slowdown)
+            self.rate_per_s = self._last_rush_per_s * min(1.0, relative_speed)
             return
         span_s, decided = self._sample_window(now_s, now_s - _RATE_SPAN_S)
-        blend_s = max(0.0, _BLEND_S - now_s + steady_since[0])
+        blend_s = max(0.0, _BLEND_S - now_s + steady_since.at_s)
         if span_s + blend_s > 0:
-            self.rate_per_s = (decided + blend_s * slowdown * self._last_rush_per_s) / (span_s + blend_s)
+            self.rate_per_s = (decided + blend_s * relative_speed * self._last_rush_per_s) / (
+                span_s + blend_s
+            )
 
     def _update_first_rush_rate(self, now_s: float, *, crowded: bool) -> None:
         """Update the rate during the first rush. During its ramp-up, use the mean of the average and the best
         rate so far; there is no estimate while the intake is still crowded."""
-        samples, steady_since, oldest_s = self._samples, self._steady_since, now_s - _RATE_SPAN_S
-        if len(samples) == 1 and samples[0][1] == self.next_offset:
-            samples.clear()  # it has not begun yet
-        is_steady = steady_since is not None and now_s - steady_since[0] >= _RATE_SPAN_MIN_S
+        samples, steady_since, window_start_s = self._samples, self._steady_since, now_s - _RATE_SPAN_S
+        if len(samples) == 1 and samples[0].offset == self.next_offset:
+            samples.clear()  # nothing was decided yet, so restart the measurement
+        is_steady = steady_since is not None and now_s - steady_since.at_s >= _RATE_SPAN_MIN_S
         if steady_since is not None and is_steady:
-            oldest_s = max(oldest_s, steady_since[0])
-        span_s, decided = self._sample_window(now_s, oldest_s)
+            window_start_s = max(window_start_s, steady_since.at_s)
+        span_s, decided = self._sample_window(now_s, window_start_s)
         if is_steady and span_s > 0:
             self.rate_per_s = decided / span_s
         elif crowded:
             self.rate_per_s = 0.0
         elif span_s >= _RATE_SPAN_MIN_S:
-            stretches = zip(
+            intervals = zip(
                 samples, islice(samples, min(_PEAK_SAMPLES, len(samples) - 1), None), strict=False
             )
-            fastest = max((end[1] - start[1]) / (end[0] - start[0]) for start, end in stretches)
-            self.rate_per_s = (fastest + decided / span_s) / 2
+            peak_rate = max((end.offset - start.offset) / (end.at_s - start.at_s) for start, end in intervals)
+            self.rate_per_s = (peak_rate + decided / span_s) / 2
 
-    def _sample_window(self, now_s: float, oldest_s: float) -> tuple[float, int]:
-        """Take a sample. Returns the time since the first sample from `oldest_s` on, and the commands decided
-        in that time."""
+    def _sample_window(self, now_s: float, window_start_s: float) -> tuple[float, int]:
+        """Take a sample and drop those before the window.
+
+        Return the remaining time span and its decisions.
+        """
         samples = self._samples
-        samples.append((now_s, self.next_offset))
-        while samples[0][0] < oldest_s:
+        samples.append(_Sample(now_s, self.next_offset))
+        while samples[0].at_s < window_start_s:
             samples.popleft()
-        return now_s - samples[0][0], self.next_offset - samples[0][1]
+        return now_s - samples[0].at_s, self.next_offset - samples[0].offset
 
 
 _log = get_logger("registration")

@@ -26,7 +26,7 @@ def derive_code(hashes: KeyedHashes, batch: str, number: int) -> str:
     tag = _tag(hashes, batch, number)
     value = tag << _NUMBER_BITS | (number ^ _mask(hashes, tag))
     # Base 32: each character encodes 5 bits, the most significant first.
-    text = "".join(_ALPHABET[value >> shift & 31] for shift in range(5 * (_CHARS - 1), -1, -5))
+    text = "".join(_ALPHABET[(value >> shift) & 0b11111] for shift in range(5 * (_CHARS - 1), -1, -5))
     return "-".join(text[start : start + 4] for start in range(0, _CHARS, 4))
 
 
@@ -39,7 +39,7 @@ def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) ->
     for char in normalized:
         value = value << 5 | _ALPHABET.index(char)
     tag = value >> _NUMBER_BITS
-    number = (value & NUMBERS_MAX - 1) ^ _mask(hashes, tag)
+    number = (value & (NUMBERS_MAX - 1)) ^ _mask(hashes, tag)
     for batch in batches:
         if number < batch.count and _tag(hashes, batch.batch, number) == tag:
             return f"{batch.batch}/{number}"
@@ -55,9 +55,9 @@ def _tag(hashes: KeyedHashes, batch: str, number: int) -> int:
     """Return the 45 bits that authenticate a code, taken from the first 12 hex digits (48 bits) of a keyed
     hash.
     """
-    return int(hashes.single_use_code(f"code\0{batch}\0{number}".encode())[:12], 16) >> 48 - _TAG_BITS
+    return int(hashes.single_use_code(f"code\0{batch}\0{number}".encode())[:12], 16) >> (48 - _TAG_BITS)
 
 
 def _mask(hashes: KeyedHashes, tag: int) -> int:
     """Return the 15 bits that hide a code's number by XOR."""
-    return int(hashes.single_use_code(f"mask\0{tag}".encode())[:4], 16) & NUMBERS_MAX - 1
+    return int(hashes.single_use_code(f"mask\0{tag}".encode())[:4], 16) & (NUMBERS_MAX - 1)

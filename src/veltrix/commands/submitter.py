@@ -51,7 +51,7 @@ class RequestIdentity:
 
     route: str
     credential: str
-    """The id of the API key, the registrant's link, or `PUBLIC` for an anonymous request."""
+    """The id of the API key, the registrant's link, or "public" for an anonymous request."""
     key: str
     """The Idempotency-Key."""
     generated_key: bool
@@ -118,7 +118,7 @@ class CommandSubmitter:
 
     def envelope(
         self,
-        request: RequestIdentity,
+        identity: RequestIdentity,
         cached_event: CachedEvent,
         body: Command,
         content: bytes,
@@ -130,26 +130,26 @@ class CommandSubmitter:
         """
         organizer, event = cached_event.event.organizer, cached_event.event.id
         return Envelope(
-            id=command or self.command_id(request, cached_event),
+            id=command or self.command_id(identity, cached_event),
             organizer=organizer,
             event=event,
             body=body,
-            actor=request.actor,
+            actor=identity.actor,
             stamp_ms=self._clock.now_ms(),
             fingerprint=cached_event.hashes.request(content),
         )
 
-    def command_id(self, request: RequestIdentity, cached_event: CachedEvent) -> str:
+    def command_id(self, identity: RequestIdentity, cached_event: CachedEvent) -> str:
         """The id of a command about an existing event."""
-        if request.credential == PUBLIC and request.route == REGISTER:
-            return cached_event.public_ids.of(request.key)
+        if identity.credential == PUBLIC and identity.route == REGISTER:
+            return cached_event.public_ids.of(identity.key)
         return command_id(
             (
                 cached_event.event.organizer,
-                request.route,
+                identity.route,
                 cached_event.event.id,
-                request.credential,
-                request.key,
+                identity.credential,
+                identity.key,
             )
         )
 

@@ -29,8 +29,8 @@ class _CachedWaitlist:
     - `arrivals`: the sorted arrival numbers of the waitlisted registrations.
     - `addons`: the sorted (arrival number, ticket number) pairs of each add-on type.
     - `versions`: each registration's latest version, because a reply may arrive after newer facts.
-    - `changes`: updates buffered while the waitlist is loading; None afterwards.
-    - `settled`: set when loading has finished or failed.
+    - `buffered_updates`: updates buffered while the waitlist is loading; None afterwards.
+    - `load_finished`: set when loading has finished or failed.
     """
 
     __slots__ = (
@@ -166,5 +166,5 @@ def waiting_addons(registration: Registration) -> list[Ticket]:
 
 
 def _sort_key(ticket: Ticket) -> tuple[int, int]:
-    assert ticket.addon, "only add-ons wait by themselves"
+    assert ticket.addon, "only add-ons have a waitlist position of their own"
     return ticket.addon.arrival, ticket.number

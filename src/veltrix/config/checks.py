@@ -59,8 +59,8 @@ def _check_replica(values: Values) -> Conflicts:
         key = f"{section}.url"
         url = values[key] or ""
         ssh_login = "ssh_key_file" if values[f"{section}.ssh_key_file"] else "password"
-        needed = {"s3": ("access_key_id", "password"), "sftp": ("host_key", ssh_login)}
-        for name in needed.get(url.partition(":")[0], ()):
+        required_by_scheme = {"s3": ("access_key_id", "password"), "sftp": ("host_key", ssh_login)}
+        for name in required_by_scheme.get(url.partition(":")[0], ()):
             if values[f"{section}.{name}"] is None:
                 yield (key, f"{section}.{name}"), "the login is incomplete", f"set {section}.{name}"
         if Path(url).is_relative_to(values["data.directory"]):
@@ -68,16 +68,16 @@ def _check_replica(values: Values) -> Conflicts:
 
 
 def _check_mail(values: Values) -> Conflicts:
-    smtp = values["notification.channel"] == "smtp"
-    if smtp and values["smtp.host"] is None:
+    uses_smtp = values["notification.channel"] == "smtp"
+    if uses_smtp and values["smtp.host"] is None:
         yield ("notification.channel", "smtp.host"), "no mail server is configured", "set smtp.host"
-    if values["alerts.mail_to"] and not smtp:
+    if values["alerts.mail_to"] and not uses_smtp:
         yield (
             ("alerts.mail_to", "notification.channel"),
             "alerts cannot be mailed without a mail server",
             'set notification.channel to "smtp", or use alerts.chat_url',
         )
-    if smtp and values["notification.sender"] == SETTINGS["notification.sender"].default:
+    if uses_smtp and values["notification.sender"] == SETTINGS["notification.sender"].default:
         yield (
             ("notification.channel", "notification.sender"),
             "mail servers reject the default sender",
@@ -89,9 +89,13 @@ def _check_mail(values: Values) -> Conflicts:
             "only one of them is given",
             "give both, or neither if the server needs no login",
         )
-    oauth = ("smtp.microsoft_tenant", "smtp.microsoft_client_id", "smtp.password")
-    if any(values[key] for key in oauth[:2]) and not all(values[key] for key in oauth):
-        yield oauth, "OAuth needs all three", "give the tenant, the client ID, and its secret as the password"
+    oauth_keys = ("smtp.microsoft_tenant", "smtp.microsoft_client_id", "smtp.password")
+    if any(values[key] for key in oauth_keys[:2]) and not all(values[key] for key in oauth_keys):
+        yield (
+            oauth_keys,
+            "OAuth needs all three",
+            "give the tenant, the client ID, and its secret as the password",
+        )
     host = values["smtp.host"]
     if values["smtp.security"] == "none" and values["smtp.password"] and host and not is_loopback(host):
         yield (
@@ -124,8 +128,8 @@ def _check_wallet(values: Values) -> Conflicts:
     ):
         if (values[keys[0]] is None) != (values[keys[1]] is None):
             yield keys, "only one of them is given", "give both, or neither"
-    files = values["wallet.apple_certificate_file"], values["wallet.google_issuer"]
-    if values["wallet.updates"] and not any(files):
+    wallet_settings = values["wallet.apple_certificate_file"], values["wallet.google_issuer"]
+    if values["wallet.updates"] and not any(wallet_settings):
         yield ("wallet.updates",), "there are no passes to change", "set up a wallet, or turn it off"
 
 
@@ -168,8 +172,8 @@ def _check_kafka(values: Values) -> Conflicts:
             "more copies must acknowledge than exist, so nothing could be appended",
             "lower min_insync or raise replication",
         )
-    login = values["kafka.username"] is not None and values["kafka.password"] is not None
-    if "sasl" in security and not login:
+    has_login = values["kafka.username"] is not None and values["kafka.password"] is not None
+    if "sasl" in security and not has_login:
         yield (
             ("kafka.security", "kafka.username", "kafka.password"),
             "the login is incomplete",
@@ -229,8 +233,8 @@ def _check_etcd(values: Values) -> Conflicts:
             "give both, or neither if etcd needs no login",
         )
     yield from _check_certificate_and_key(values, "etcd")
-    secured = values["etcd.ca_file"] or values["etcd.certificate_file"]
-    if values["etcd.password"] and not secured and not all(map(_is_local, values["etcd.endpoints"])):
+    uses_tls = values["etcd.ca_file"] or values["etcd.certificate_file"]
+    if values["etcd.password"] and not uses_tls and not all(map(_is_local, values["etcd.endpoints"])):
         yield (
             ("etcd.password", "etcd.ca_file", "etcd.endpoints"),
             "the password would be sent unencrypted",

@@ -69,10 +69,10 @@ class Kind(Protocol):
         ...
 
 
-def wrong_type_error(value: Any, wanted: str, example: str) -> InvalidSetting:
+def wrong_type_error(value: Any, expected: str, example: str) -> InvalidSetting:
     """The error for a value of the wrong type."""
     actual = type_names.get(type(value), f"a TOML {type(value).__name__}")
-    return InvalidSetting(f"is {actual}, not {wanted}", f"write {example}")
+    return InvalidSetting(f"is {actual}, not {expected}", f"write {example}")
 
 
 class Plain:
@@ -170,9 +170,9 @@ class Duration(Plain):
         except units.InvalidAmount as error:
             raise InvalidSetting(str(error), 'write it like "250 ms", "5 s", "2 min" or "1 h"') from None
         if not self.least_s <= seconds <= self.most_s:
-            least, most = units.show_duration(self.least_s), units.show_duration(self.most_s)
+            minimum, maximum = units.show_duration(self.least_s), units.show_duration(self.most_s)
             raise InvalidSetting(
-                f"is too {'short' if seconds < self.least_s else 'long'}", f"use {least} to {most}"
+                f"is too {'short' if seconds < self.least_s else 'long'}", f"use {minimum} to {maximum}"
             )
         return seconds
 
@@ -205,9 +205,9 @@ class Size(Plain):
         except units.InvalidAmount as error:
             raise InvalidSetting(str(error), 'write it like "64 KiB" or "1 MiB"') from None
         if not self.least_bytes <= size <= self.most_bytes:
-            least, most = units.show_size(self.least_bytes), units.show_size(self.most_bytes)
+            minimum, maximum = units.show_size(self.least_bytes), units.show_size(self.most_bytes)
             side = "small" if size < self.least_bytes else "large"
-            raise InvalidSetting(f"is too {side}", f"use {least} to {most}")
+            raise InvalidSetting(f"is too {side}", f"use {minimum} to {maximum}")
         return size
 
     def show(self, value: int) -> str:

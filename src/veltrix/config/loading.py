@@ -87,29 +87,29 @@ def read_sections(file: Path) -> dict[str, dict[str, Any]]:
     return sections
 
 
-def _find_config_file(file: Path | None, environ: Mapping[str, str], system: Path) -> Path | None:
+def _find_config_file(file: Path | None, environ: Mapping[str, str], system_file: Path) -> Path | None:
     """Return the explicitly named configuration file, else the user's file, else the system-wide file."""
     if file is not None:
         return file
-    if named := environ.get(FILE_VARIABLE):
-        return Path(named)
+    if env_path := environ.get(FILE_VARIABLE):
+        return Path(env_path)
     config_home = _xdg(environ, "XDG_CONFIG_HOME", ".config")
-    candidate = config_home / "veltrix" / "veltrix.toml" if config_home else None
-    return next((path for path in (candidate, system) if path and _file_exists(path)), None)
+    user_file = config_home / "veltrix" / "veltrix.toml" if config_home else None
+    return next((path for path in (user_file, system_file) if path and _file_exists(path)), None)
 
 
 def _file_exists(file: Path) -> bool:
     try:
         return file.is_file()
-    except OSError:  # in a directory that is closed to this user
+    except OSError:  # this user has no permission for the directory
         return False
 
 
 def _xdg(environ: Mapping[str, str], variable: str, default: str) -> Path | None:
-    """An XDG base directory; None without a home. The specification ignores relative paths."""
-    named = Path(environ.get(variable, ""))
-    if named.is_absolute():
-        return named
+    """Return an XDG base directory, or None without a home. Relative paths are ignored, as XDG requires."""
+    env_path = Path(environ.get(variable, ""))
+    if env_path.is_absolute():
+        return env_path
     home = Path(environ.get("HOME", ""))
     return home / default if home.is_absolute() else None
 
@@ -137,16 +137,17 @@ def _derive(values: dict[str, Any], origins: dict[str, Origin], environ: Mapping
     """Fill in the values that depend on other settings or on the machine, and return any errors."""
     problems: list[Problem] = []
     if values["data.directory"] is None:
-        home = _xdg(environ, "XDG_DATA_HOME", ".local/share")
-        if home is None:
+        data_home = _xdg(environ, "XDG_DATA_HOME", ".local/share")
+        if data_home is None:
             remedy = "set a directory with --data or VELTRIX_DATA_DIRECTORY"
             problems.append(
                 Problem("data.directory", "", "", "has no default without a home directory", remedy)
             )
-            home = Path("/")
+            data_home = Path("/")
         user_home = Path(environ.get("HOME", "/"))
-        # The service user's home is the data directory. Before 0.4, only the systemd unit set it.
-        values["data.directory"] = user_home if (user_home / "log.db").is_file() else home / "veltrix"
+        # The system service keeps its data in its user's home directory. Installations older than Veltrix 0.4
+        # set this only in the systemd unit, so detect it by the log file.
+        values["data.directory"] = user_home if (user_home / "log.db").is_file() else data_home / "veltrix"
     if values["notification.spool_directory"] is None:
         values["notification.spool_directory"] = values["data.directory"] / "spool"
     if values["smtp.port"] is None:
@@ -192,7 +193,13 @@ def _read_password(section: str, values: dict[str, Any], origins: dict[str, Orig
 
 def _build_config(values: Mapping[str, Any]) -> Config:
     sections = {
-        name: definition(**{s.attribute: values[s.key] for s in SETTINGS.values() if s.section == name})
+        name: definition(
+            **{
+                setting.attribute: values[setting.key]
+                for setting in SETTINGS.values()
+                if setting.section == name
+            }
+        )
         for name, definition in SECTIONS.items()
     }
     return Config(**sections)

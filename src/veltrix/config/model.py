@@ -58,7 +58,7 @@ NO_SETTINGS: Final = frozenset(
     }
 )
 """Variables that are not settings: single commands and the development tools read them."""
-# In the configuration the value has a unit; in the code the attribute name has.
+# Attribute names end with their unit: `timeout = "5 s"` in the file becomes `timeout_s = 5.0`.
 UNIT_SUFFIXES: Final[dict[type, str]] = {Duration: "_s", Size: "_bytes"}
 SMTP_PORTS: Final = {"none": 25, "starttls": 587, "tls": 465}
 
@@ -727,6 +727,7 @@ class Setting(NamedTuple):
     default: Any
     meaning: str
     derived: str
+    """The description of the default that the reference shows if `default` is None."""
 
     @property
     def key(self) -> str:

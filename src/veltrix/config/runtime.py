@@ -63,10 +63,10 @@ def apply_assignments(
 
 def apply_all(config: Config, values: Mapping[str, Any]) -> Config:
     """The configuration with these values applied. Raises `ConfigError` if one is invalid."""
-    overlay, problems = apply_valid(config, values)
+    effective_config, problems = apply_valid(config, values)
     if problems:
         raise ConfigError(problems)
-    return overlay
+    return effective_config
 
 
 def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list[Problem]]:
@@ -77,7 +77,7 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
     sections: dict[str, dict[str, Any]] = {}
     problems: list[Problem] = []
     for key, value in values.items():
-        problem = _key_problem(key, "")
+        problem = _key_problem(key, malformed_assignment="")
         if problem is None:
             setting = SETTINGS[key]
             try:
@@ -88,17 +88,19 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
                 sections.setdefault(setting.section, {})[setting.attribute] = parsed
         if problem is not None:
             problems.append(problem)
-    built = {name: replace(getattr(config, name), **overrides) for name, overrides in sections.items()}
-    overlay = replace(config, **built)
+    updated_sections = {
+        name: replace(getattr(config, name), **overrides) for name, overrides in sections.items()
+    }
+    effective_config = replace(config, **updated_sections)
     effective_values = {
-        key: getattr(getattr(overlay, setting.section), setting.attribute)
+        key: getattr(getattr(effective_config, setting.section), setting.attribute)
         for key, setting in SETTINGS.items()
     }
     origins = {
         key: Origin(Source.FILE, _WHERE) if key in values else Origin(Source.DEFAULT) for key in SETTINGS
     }
     problems += contradictions(effective_values, origins)
-    return overlay, problems
+    return effective_config, problems
 
 
 def _key_problem(key: str, malformed_assignment: str) -> Problem | None:
@@ -118,6 +120,6 @@ def _key_problem(key: str, malformed_assignment: str) -> Problem | None:
             "cannot change while processes run",
             f"change the configuration and restart; the settings that can are {', '.join(CHANGEABLE)}",
         )
-    near = closest_name(key, CHANGEABLE)
-    remedy = f"did you mean {near}?" if near else f"the keys are {', '.join(CHANGEABLE)}"
+    suggestion = closest_name(key, CHANGEABLE)
+    remedy = f"did you mean {suggestion}?" if suggestion else f"the keys are {', '.join(CHANGEABLE)}"
     return Problem(key, "", "", "is not a cluster setting", remedy)

@@ -237,13 +237,15 @@ def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, 
 
 def _unknown_variable(variable: str, text: str, known: Mapping[str, Setting]) -> Problem:
     # Compare without the common prefix, which makes all names similar.
-    by_rest = {name.removeprefix(ENVIRONMENT_PREFIX).lower(): name for name in [*known, FILE_VARIABLE]}
-    rest = variable.removeprefix(ENVIRONMENT_PREFIX).lower()
-    suggestion = next((name for name in by_rest if name.endswith(f"_{rest}")), None) or closest_name(
-        rest, by_rest
-    )
+    variables_by_suffix = {
+        name.removeprefix(ENVIRONMENT_PREFIX).lower(): name for name in [*known, FILE_VARIABLE]
+    }
+    suffix = variable.removeprefix(ENVIRONMENT_PREFIX).lower()
+    suggestion = next(
+        (name for name in variables_by_suffix if name.endswith(f"_{suffix}")), None
+    ) or closest_name(suffix, variables_by_suffix)
     remedy = (
-        f"did you mean {by_rest[suggestion]}?"
+        f"did you mean {variables_by_suffix[suggestion]}?"
         if suggestion
         else "unset it (veltrix config reference lists all)"
     )

@@ -18,7 +18,7 @@ _NO_SERVER: Final = "http://127.0.0.1:0"  # nothing can listen on port 0
 
 
 def is_trial(config: Config) -> bool:
-    return not config.clustered and os.path.isfile(config.data.directory / TRIAL_MARKER)  # noqa: PTH113 - a Path raises an error in a directory that is closed to this user
+    return not config.clustered and os.path.isfile(config.data.directory / TRIAL_MARKER)  # noqa: PTH113 - Path.is_file raises if this user may not read the directory
 
 
 def isolated(config: Config) -> Config:

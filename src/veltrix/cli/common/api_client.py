@@ -69,14 +69,14 @@ def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Ite
     key = parse_secret(key)
     if not key:
         raise Failure("the API key is missing", "set --key or VELTRIX_KEY; veltrix key create makes one")
-    base = url.rstrip("/")
-    if urllib.parse.urlsplit(base).scheme not in ("http", "https"):
+    base_url = url.rstrip("/")
+    if urllib.parse.urlsplit(base_url).scheme not in ("http", "https"):
         raise Failure(f"{url!r} is not a valid URL", f"use one like {URL_DEFAULT}", ExitCode.USAGE)
     headers = {"authorization": f"Bearer {key}", "accept-language": "en"}
     if body is not None:
         headers["content-type"] = "application/json"
     data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"{base}{path}", data, headers, method=method)  # noqa: S310 - checked
+    request = urllib.request.Request(f"{base_url}{path}", data, headers, method=method)  # noqa: S310 - checked
     try:
         with urllib.request.urlopen(request, timeout=_TIMEOUT_S) as response:  # noqa: S310 - checked above
             yield response
@@ -84,7 +84,7 @@ def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Ite
         with error:
             raise _failure_from_response(error.code, error.read()) from None
     except (OSError, ValueError) as error:
-        raise Failure(f"cannot reach {base}: {error}", "check that it runs, and --url") from None
+        raise Failure(f"cannot reach {base_url}: {error}", "check that it runs, and --url") from None
 
 
 def _failure_from_response(status: int, raw: bytes) -> Exception:

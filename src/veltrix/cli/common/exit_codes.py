@@ -14,7 +14,9 @@ class ExitCode(IntEnum):
     UNAVAILABLE = 3
     CRASHED = 4
     UNUSABLE = 65
+    """EX_DATAERR of sysexits.h, for the mail server that pipes delivery reports into `veltrix bounce`."""
     TRY_LATER = 75
+    """EX_TEMPFAIL of sysexits.h, which makes that mail server retry."""
     INTERRUPTED = 130
 
 
@@ -31,6 +33,6 @@ MEANINGS = {
 
 
 def table() -> str:
-    """The exit codes for the help text."""
+    """Return the table of exit codes for the help text."""
     # \b keeps line breaks in the help text.
     return "\n".join(["\b", "Exit codes:", *(f"{code:>5}  {meaning}" for code, meaning in MEANINGS.items())])

@@ -71,6 +71,7 @@ _DATABASE_ERRORS: Final = (
     ("disk i/o error", "the disk cannot be read or written", "check the disk"),
     ("locked", "the data is in use by another process", "wait for it, or stop it"),
 )
+"""Known SQLite errors, as (fragment of the error text, message, remedy)."""
 
 
 DATA_OPTION_REMEDY: Final = "set the data directory with --data, or a configuration file with --config"
@@ -108,15 +109,15 @@ def explain(error: BaseException) -> Failure | None:
     if isinstance(error, OSError):
         return _from_os_error(error)
     if isinstance(error, ExceptionGroup):
-        known = [explain(inner) for inner in error.exceptions]
-        return known[0] if all(known) else None
+        failures = [explain(inner) for inner in error.exceptions]
+        return failures[0] if all(failures) else None
     if type(error).__module__.startswith("sqlite3"):
         return _from_database_message(str(error))
     return _from_veltrix_error(error)
 
 
 def _from_veltrix_error(error: BaseException) -> Failure | None:
-    """Convert errors of Veltrix, whose text includes the remedy."""
+    """Convert a configuration error or an error of a storage adapter. Return None for any other error."""
     from veltrix.config import ConfigError
     from veltrix.ports.errors import PortError
 
@@ -124,10 +125,13 @@ def _from_veltrix_error(error: BaseException) -> Failure | None:
         return Failure(format_config_error(error), "", ExitCode.USAGE)
     if isinstance(error, PortError):
         text = str(error) or type(error).__name__
-        known = None if "; " in text or ". " in text else _from_database_message(text)
-        if known is None:
+        # A text with a second clause or sentence already includes its remedy.
+        database_failure = None if "; " in text or ". " in text else _from_database_message(text)
+        if database_failure is None:
             return Failure(text)
-        return Failure(text if ": " in text else known.message, known.remedy)  # driver errors lack a remedy
+        return Failure(
+            text if ": " in text else database_failure.message, database_failure.remedy
+        )  # driver errors lack a remedy
     return None
 
 
@@ -168,11 +172,12 @@ _SUBJECTS: Final = {
     errno.EMFILE: "a file or connection",
     errno.ENFILE: "a file or connection",
 }
+"""The subject of the error message, for an `OSError` that names no file."""
 
 
 def _from_database_message(text: str) -> Failure | None:
-    for part, message, remedy in _DATABASE_ERRORS:
-        if part in text.lower():
+    for fragment, message, remedy in _DATABASE_ERRORS:
+        if fragment in text.lower():
             return Failure(message, remedy)
     return None
 

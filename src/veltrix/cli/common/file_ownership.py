@@ -13,18 +13,18 @@ from pathlib import Path
 
 
 def hand_over_at_exit(directory: Path) -> None:
-    """If running as root, register `hand_over` to run when the process exits."""
+    """If running as root, register `transfer_ownership` to run when the process exits."""
     if os.name == "posix" and os.geteuid() == 0:
         atexit.register(hand_over, directory)
 
 
 def hand_over(directory: Path, of: int = 0) -> None:
-    """Transfer all files and folders that belong to the uid `of` (root) to the owner of the directory."""
+    """Transfer all files and folders of the user id `of` (by default root) to the owner of the directory."""
     try:
-        owner = directory.stat()
+        directory_stat = directory.stat()
     except OSError:
         return
-    if owner.st_uid == of:
+    if directory_stat.st_uid == of:
         return
     for _, folders, files, directory_fd in os.fwalk(directory):
         for name in (*folders, *files):
@@ -34,4 +34,10 @@ def hand_over(directory: Path, of: int = 0) -> None:
                     stat.S_ISREG(info.st_mode) and info.st_nlink == 1
                 )
                 if is_safe_to_chown and info.st_uid == of:
-                    os.chown(name, owner.st_uid, owner.st_gid, dir_fd=directory_fd, follow_symlinks=False)
+                    os.chown(
+                        name,
+                        directory_stat.st_uid,
+                        directory_stat.st_gid,
+                        dir_fd=directory_fd,
+                        follow_symlinks=False,
+                    )

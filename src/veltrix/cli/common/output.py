@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from rich.console import Console
     from rich.table import Table
 
-# In files and pipes, each table row is one line.
+# Wide enough that table rows do not wrap in files and pipes.
 _WIDTH_OF_FILES: Final = 1_000
 
 
@@ -68,8 +68,8 @@ class Progress:
         self._shown_s = 0.0
 
     def __enter__(self) -> Progress:
-        errors = console(stderr=True)
-        if not self._quiet and errors.is_terminal:
+        stderr = console(stderr=True)
+        if not self._quiet and stderr.is_terminal:
             from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeRemainingColumn
             from rich.progress import Progress as RichProgress
 
@@ -78,7 +78,7 @@ class Progress:
                 BarColumn(),
                 MofNCompleteColumn(),
                 TimeRemainingColumn(),
-                console=errors,
+                console=stderr,
                 transient=True,
                 auto_refresh=False,  # no extra thread next to the event loop
             )

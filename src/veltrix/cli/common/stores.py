@@ -22,8 +22,8 @@ CLI_AUTHOR: Final = "command line"
 """Recorded as the author of admin actions."""
 
 
-def with_notification_ports(config: Config, use: Callable[[NotificationPorts], Awaitable[T]]) -> T:
-    """Call `use` with the notification ports. Problems of the API become a `Failure`."""
+def with_notification_ports(config: Config, operation: Callable[[NotificationPorts], Awaitable[T]]) -> T:
+    """Call `operation` with the notification ports. An API `Problem` is raised as a `Failure`."""
     import asyncio
 
     from veltrix.app.notification_ports import open_notification_ports
@@ -32,7 +32,7 @@ def with_notification_ports(config: Config, use: Callable[[NotificationPorts], A
     async def main() -> T:
         async with open_notification_ports(config) as ports:
             try:
-                return await use(ports)
+                return await operation(ports)
             except Problem as problem:
                 raise failure_of(problem) from None
 
@@ -62,14 +62,14 @@ def store_exists(config: Config, file: str = "outreach.db") -> bool:
     return (config.data.directory / file).exists()
 
 
-def request_body(shape: type[Any], values: dict[str, Any]) -> Any:
-    """Validate option values by converting them to the API's request body type `shape`."""
+def request_body(body_type: type[Any], values: dict[str, Any]) -> Any:
+    """Validate option values by converting them to a request body type of the API."""
     import msgspec
 
     from veltrix.web.problems import invalid_body
     from veltrix.web.requests import parse_msgspec_error
 
     try:
-        return msgspec.convert(values, shape)
+        return msgspec.convert(values, body_type)
     except msgspec.ValidationError as error:
         raise invalid_body(parse_msgspec_error(str(error))) from None

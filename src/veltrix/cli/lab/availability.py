@@ -52,10 +52,10 @@ def availability(
         raise typer.BadParameter(str(error), param_hint="--faults") from None
     outcomes = [(profile, _simulate_runs(profile, seed, months, runs)) for profile in profiles]
     variants = [
-        (title, _simulate_runs(variant, seed, months, runs, slower))
-        for title, variant, slower in _what_if_variants(profiles[0])
+        (title, _simulate_runs(variant, seed, months, runs, slowdown))
+        for title, variant, slowdown in _what_if_variants(profiles[0])
     ]
-    baseline = outcomes[0][1]
+    _, baseline = outcomes[0]
     passed = _meets_target(baseline)
     if as_json:
         print_json(
@@ -73,7 +73,7 @@ def availability(
         for profile, outcome in outcomes:
             print_table(_error_budget_table(profile, outcome))
         if variants:
-            print_table(_what_if_table(profiles[0], outcomes[0][1], variants))
+            print_table(_what_if_table(profiles[0], baseline, variants))
         verdict = "PASS" if passed else "FAIL"
         console().print(
             f"VERDICT {verdict}: {_percent(baseline.accepted)} accepted, "
@@ -89,7 +89,7 @@ def _meets_target(outcome: Outcome) -> bool:
 def _simulate_runs(profile: Profile, seed: int, months: float, runs: int, slower: float = 1.0) -> Outcome:
     from veltrix.lab.simulator.availability.model import Outcome, simulate
 
-    total = Outcome(0.0)
+    total = Outcome(months=0.0)
     for number in range(runs):
         total.add(simulate(profile, seed + number, months, slower=slower))
     return total
@@ -116,13 +116,13 @@ def _format_per_month(outcome: Outcome, count: float) -> str:
     return f"{count / outcome.months:,.1f}"
 
 
-def _table(title: str, first: str, *others: str) -> Table:
+def _table(title: str, label_column: str, *value_columns: str) -> Table:
     from rich.box import SIMPLE_HEAD
     from rich.table import Table
 
     table = Table(title=title, title_justify="left", box=SIMPLE_HEAD, pad_edge=False)
-    table.add_column(first)
-    for name in others:
+    table.add_column(label_column)
+    for name in value_columns:
         table.add_column(name, justify="right")
     return table
 
@@ -184,9 +184,9 @@ def _what_if_table(profile: Profile, baseline: Outcome, variants: list[tuple[str
         f"What would break it: {profile.title}", "", "accepted", "and decided within 1 s", "journeys", ""
     )
     for title, outcome in [("as it is", baseline), *variants]:
-        holds = "holds" if _meets_target(outcome) else "broken"
+        verdict = "holds" if _meets_target(outcome) else "broken"
         table.add_row(
-            title, _percent(outcome.accepted), _percent(outcome.in_time), _percent(outcome.completed), holds
+            title, _percent(outcome.accepted), _percent(outcome.in_time), _percent(outcome.completed), verdict
         )
     return table
 

@@ -172,12 +172,12 @@ def _given(**values: Any) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value is not None}
 
 
-def _run_api(options: LoadOptions, for_browsers: dict[str, Any]) -> int:
+def _run_api(options: LoadOptions, browser_args: dict[str, Any]) -> int:
     from veltrix.cli.common.output import console
     from veltrix.lab.load.command import run_load
 
-    if for_browsers:
-        raise typer.BadParameter(f"--{next(iter(for_browsers)).removesuffix('_s')} needs --browsers")
+    if browser_args:
+        raise typer.BadParameter(f"--{next(iter(browser_args)).removesuffix('_s')} needs --browsers")
     if not options.url:
         raise typer.BadParameter("give the URL of the platform or of an event")
     return run_load(options, console())

@@ -97,7 +97,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
         if not more:
             results_file.unlink(missing_ok=True)
         faults = _select_faults(fault or [], cluster)
-        out, errors = console(), console(stderr=True)
+        out, stderr = console(), console(stderr=True)
 
         def record_result(result: Result) -> None:
             results.append(result)
@@ -106,7 +106,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
                 report.print_result(result, out)
 
         def print_step(text: str) -> None:
-            errors.print(text, style="dim", markup=False, highlight=False)
+            stderr.print(text, style="dim", markup=False, highlight=False)
 
         try:
             rehearsal = Rehearsal(rate_per_s=rate, events=events)
@@ -116,8 +116,8 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
                 cluster.down()
     plan = cluster.plan
     setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
-    snippet = markdown or cluster.directory / "rehearsed.md"
-    report.write_markdown(snippet, report.markdown(results, setup_note))
+    markdown_file = markdown or cluster.directory / "rehearsed.md"
+    report.write_markdown(markdown_file, report.markdown(results, setup_note))
     _print_and_exit(results, as_json=as_json)
 
 
@@ -152,10 +152,10 @@ async def _run_faults(
 
     raise_file_limit()
     async with staged(cluster) as stage:
-        for number, fault in product(range(1, repeat + 1), faults):
-            report_step = partial(_report_step, print_step, f"{fault.name} ({number} of {repeat})")
+        for repetition, fault in product(range(1, repeat + 1), faults):
+            report_step = partial(_report_step, print_step, f"{fault.name} ({repetition} of {repeat})")
             try:
-                result = await rehearse(stage, fault, replace(rehearsal, seed=number), report_step)
+                result = await rehearse(stage, fault, replace(rehearsal, seed=repetition), report_step)
             except ClusterError as error:
                 result = failed_rehearsal(fault, error)
             on_result(result)

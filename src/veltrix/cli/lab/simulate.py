@@ -65,8 +65,8 @@ def explore(
     """
     deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
     chosen = islice(_seeds(base, features), seeds)
-    sweep, took_s = _sweep(chosen, seconds, jobs, deadline_s, total=seeds, quiet=as_json)
-    _print_sweep(sweep, base, took_s, as_json=as_json)
+    sweep, elapsed_s = _sweep(chosen, seconds, jobs, deadline_s, total=seeds, quiet=as_json)
+    _print_sweep(sweep, base, elapsed_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
 
@@ -94,9 +94,9 @@ def soak(
     with failures.open("a", encoding="utf-8") as failures_file:  # fail early if the file is not writable
         deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
         seeds = _seeds(first, features)
-        sweep, took_s = _sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
+        sweep, elapsed_s = _sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
         failures_file.writelines(f"{run.seed}\t{seconds:g} s\t{run.complaints[0]}\n" for run in sweep.failed)
-    _print_sweep(sweep, first, took_s, as_json=as_json)
+    _print_sweep(sweep, first, elapsed_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
 
@@ -188,7 +188,8 @@ def shrink(
 
 
 def _describe_size(size: tuple[int, int]) -> str:
-    return f"{size[0]:,} faults, {size[1]:,} clients"
+    faults, clients = size
+    return f"{faults:,} faults, {clients:,} clients"
 
 
 def _read(path: Path) -> Scenario:
@@ -224,6 +225,7 @@ def _seeds(first: int, features: list[str] | None) -> Iterable[int]:
             raise typer.BadParameter(f"{name!r} is not a feature; use one of {known}", param_hint="--with")
     wanted = set(features or ())
     disasters = wanted.intersection(DISASTERS)
+    # A wanted name that is not in FEATURES is a disaster, which cannot be combined with a feature.
     if len(disasters) > 1 or (wanted & FEATURES.keys() and wanted - FEATURES.keys()):
         raise typer.BadParameter("a run with a disaster has no other feature", param_hint="--with")
     if wanted >= {"courses", "draws"}:
@@ -248,23 +250,23 @@ def _sweep(
     from veltrix.cli.common.output import Progress
     from veltrix.lab.simulator.explore import Sweep, explore
 
-    began_s, sweep = time.monotonic(), Sweep()
+    started_s, sweep = time.monotonic(), Sweep()
     with Progress("Exploring", quiet=quiet) as progress:
         try:
             for run in explore(seeds, seconds, jobs):
                 sweep.add(run)
-                took_s = time.monotonic() - began_s
-                speed = f"{sweep.runs / took_s:.1f} seeds/s, {sweep.simulated_s:,.0f} simulated s"
+                elapsed_s = time.monotonic() - started_s
+                speed = f"{sweep.runs / elapsed_s:.1f} seeds/s, {sweep.simulated_s:,.0f} simulated s"
                 progress.step(f"{speed}, {len(sweep.failed)} failed", sweep.runs, total or sweep.runs + 1)
                 if time.monotonic() > deadline_s or (until_one_fails and sweep.failed):
                     break
         except KeyboardInterrupt:
             if not sweep.runs:
                 raise
-    return sweep, time.monotonic() - began_s
+    return sweep, time.monotonic() - started_s
 
 
-def _print_sweep(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
+def _print_sweep(sweep: Sweep, first_seed: int, elapsed_s: float, *, as_json: bool) -> None:
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -272,10 +274,10 @@ def _print_sweep(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> No
             {
                 "verdict": "FAIL" if sweep.failed else "PASS",
                 "seeds": sweep.runs,
-                "base": base,
+                "base": first_seed,
                 "twice": sweep.twice,  # the number of seeds that were repeated to check determinism
                 "simulated_s": round(sweep.simulated_s, 1),
-                "seconds": round(took_s, 1),
+                "seconds": round(elapsed_s, 1),
                 "requests": sweep.requests,
                 "reached": dict(sweep.reached.most_common()),
                 "missed": sweep.missed(),
@@ -284,14 +286,15 @@ def _print_sweep(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> No
         )
         return
     out = console()
-    speed = f"{sweep.simulated_s / took_s:.1f} : 1, {sweep.runs / took_s:.2f} seeds/s"
+    speed = f"{sweep.simulated_s / elapsed_s:.1f} : 1, {sweep.runs / elapsed_s:.2f} seeds/s"
     out.print(
-        f"{sweep.runs:,} seeds from {base}, {sweep.twice:,} of them twice: {sweep.requests:,} requests, "
-        f"{sweep.simulated_s:,.0f} simulated s in {took_s:,.1f} s ({speed})",
+        f"{sweep.runs:,} seeds from {first_seed}, {sweep.twice:,} of them twice: "
+        f"{sweep.requests:,} requests, "
+        f"{sweep.simulated_s:,.0f} simulated s in {elapsed_s:,.1f} s ({speed})",
         soft_wrap=True,
     )
-    counted = ", ".join(f"{name} {count:,}" for name, count in sweep.reached.most_common())
-    out.print(f"Reached: {counted}", soft_wrap=True)
+    reached_counts = ", ".join(f"{name} {count:,}" for name, count in sweep.reached.most_common())
+    out.print(f"Reached: {reached_counts}", soft_wrap=True)
     out.print(f"Not reached: {', '.join(sweep.missed()) or 'nothing'}", soft_wrap=True)
     for run in sweep.failed:
         _print_violations(run)

@@ -80,12 +80,12 @@ class PlanResult:
 
 
 def forecast(
-    config: Config, options: PlanOptions, rehearsed: Path, *, calibrate: bool, keep: bool
+    config: Config, options: PlanOptions, rehearsal_dir: Path, *, calibrate: bool, keep: bool
 ) -> PlanResult:
     """Validate the options, calibrate if necessary, and predict. Raises `Failure`.
 
-    `rehearsed` is the directory with the results of fault tests. `calibrate` forces a new measurement, and
-    `keep` saves the setup options for later runs.
+    `rehearsal_dir` holds the results of fault tests. `calibrate` forces a new measurement, and `keep` saves
+    the setup options for later runs.
     """
     if options.event is None and "seats" not in options.sale:
         raise Failure("what is on sale?", "name an event, or give --seats", ExitCode.USAGE)
@@ -97,26 +97,30 @@ def forecast(
         )
     previous_handler = signal.signal(
         signal.SIGTERM, signal.default_int_handler
-    )  # the measured platform must stop too
+    )  # treat SIGTERM like Ctrl-C, so that the temporary platform is stopped too
     try:
-        return run_on_fast_loop(_run_prediction(config, options, rehearsed, calibrate=calibrate, keep=keep))
+        return run_on_fast_loop(
+            _run_prediction(config, options, rehearsal_dir, calibrate=calibrate, keep=keep)
+        )
     finally:
         signal.signal(signal.SIGTERM, previous_handler)
 
 
 async def _run_prediction(
-    config: Config, options: PlanOptions, rehearsed: Path, *, calibrate: bool, keep: bool
+    config: Config, options: PlanOptions, rehearsal_dir: Path, *, calibrate: bool, keep: bool
 ) -> PlanResult:
     situation = await _build_situation(config, options)
-    with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
-        recovery = recovery_in(rehearsed)
+    with _as_usage_error(f"the rehearsals in {rehearsal_dir} cannot be read: "):
+        recovery = recovery_in(rehearsal_dir)
     async with documents(config) as store:
         saved = await load_calibration(store)
         saved_fields = (*_SAVED_FIELDS, *(_SAVED_CLUSTER_FIELDS if config.clustered else ()))
         actual_setup = setup_of(config)
         if saved is not None:
-            stored = saved.setup.with_provider(actual_setup.configured_payments_per_s)
-            actual_setup = replace(actual_setup, **{name: getattr(stored, name) for name in saved_fields})
+            saved_setup = saved.setup.with_provider(actual_setup.configured_payments_per_s)
+            actual_setup = replace(
+                actual_setup, **{name: getattr(saved_setup, name) for name in saved_fields}
+            )
             if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
                 recovery = saved.recovery  # saved by a run in another working directory
         with _as_usage_error():
@@ -141,16 +145,16 @@ def _as_usage_error(context: str = "") -> Iterator[None]:
         raise Failure(f"{context}{error}", "", ExitCode.USAGE) from None
 
 
-def _hypothetical_setup(setup: Setup, options: Mapping[str, Any]) -> Setup:
+def _hypothetical_setup(setup: Setup, overrides: Mapping[str, Any]) -> Setup:
     """Return the hypothetical setup that results from the options, with dependent fields adjusted."""
-    if "mails_per_s" in options:
+    if "mails_per_s" in overrides:
         setup = replace(setup, mail_budget=UNLIMITED)
-    if "deciders" in options:
-        setup = replace(setup, partitions=max(setup.partitions, CLUSTER_PARTITIONS, options["deciders"]))
+    if "deciders" in overrides:
+        setup = replace(setup, partitions=max(setup.partitions, CLUSTER_PARTITIONS, overrides["deciders"]))
         setup = replace(setup, is_cluster=True, http_processes=max(1, setup.http_processes))
-    if options.get("cores", setup.cores) != setup.cores:
-        setup = with_cores(setup, options["cores"])
-    return replace(setup, **options)
+    if overrides.get("cores", setup.cores) != setup.cores:
+        setup = with_cores(setup, overrides["cores"])
+    return replace(setup, **overrides)
 
 
 async def _build_situation(config: Config, options: PlanOptions) -> Situation:
@@ -199,10 +203,10 @@ async def _current_calibration(
     machine = machine_name()
     if saved is not None and not force and (saved.version, saved.machine) == (__version__, machine):
         return saved
-    is_loaded = os.getloadavg()[0] > (os.cpu_count() or 1)
+    is_machine_busy = os.getloadavg()[0] > (os.cpu_count() or 1)
     costs = await _measure(config)
     if costs is not None:
-        if is_loaded:
+        if is_machine_busy:
             warn(
                 "the machine was busy, which can double the measured costs; pass --calibrate when it is idle"
             )

@@ -29,7 +29,7 @@ def _option(
 def _decimal_option(text: str, metavar: str, minimum: float, maximum: float) -> Any:
     """Define a float option with a custom parser, because Typer reports NaN as a number that is too large."""
 
-    def number(raw: str) -> float:
+    def parse_number(raw: str) -> float:
         try:
             value = float(raw)
         except ValueError:
@@ -41,7 +41,7 @@ def _decimal_option(text: str, metavar: str, minimum: float, maximum: float) -> 
         return value
 
     return typer.Option(
-        help=text, metavar=metavar, min=minimum, max=maximum, parser=number, show_default=False
+        help=text, metavar=metavar, min=minimum, max=maximum, parser=parse_number, show_default=False
     )
 
 
@@ -182,7 +182,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
         "memory_bytes": memory and memory * 2**30,
         "connections": open_files and max_connections(open_files),
     }
-    question = answer.PlanOptions(
+    options = answer.PlanOptions(
         people,
         events,
         event,
@@ -191,7 +191,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
         _without_none(**sale, payment=payment),
         _without_none(**setup, tls=tls, has_cache=cache, database_cores=database_cores),
     )
-    result = answer.forecast(platform_config(file, data), question, rehearsed, calibrate=calibrate, keep=keep)
+    result = answer.forecast(platform_config(file, data), options, rehearsed, calibrate=calibrate, keep=keep)
     (wording.print_as_json if as_json else wording.print_as_text)(result)
     raise typer.Exit(ExitCode.OK if result.prediction.holds else ExitCode.NEGATIVE)
 

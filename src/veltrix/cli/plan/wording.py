@@ -57,10 +57,10 @@ _VERDICT_AFTER_CHANGE: Final = {
     Verdict.FAILS: "That alone is not enough.",
 }
 _TROUBLES: Final = {
-    TroubleKind.MEMORY: "memory runs out when {room} people wait",
-    TroubleKind.PATIENCE: "only {room} people get an answer before their browsers give up",
-    TroubleKind.PAYMENTS: "only {room} people can pay while their seats are held",
-    TroubleKind.MAILS: "only {room} people get their mail within an hour",
+    TroubleKind.MEMORY: "memory runs out when {capacity} people wait",
+    TroubleKind.PATIENCE: "only {capacity} people get an answer before their browsers give up",
+    TroubleKind.PAYMENTS: "only {capacity} people can pay while their seats are held",
+    TroubleKind.MAILS: "only {capacity} people get their mail within an hour",
 }
 _LIMITS: Final = {
     TroubleKind.MEMORY: "the memory",
@@ -107,10 +107,10 @@ def print_as_text(result: PlanResult) -> None:
 
 def _format_durations(*times_s: float) -> list[str]:
     """Format durations with coarse rounding, all in the unit that suits the shortest."""
-    least_s = min(times_s)
+    shortest_s = min(times_s)
     # Switch units at two minutes (after rounding) and at two hours. Values below 10 get one decimal.
-    unit, unit_s = ("s", 1) if least_s < 119.5 else ("min", 60) if least_s < 7_200 else ("h", 3_600)
-    return [f"{time_s / unit_s:,.{int(time_s / unit_s < 9.95)}f} {unit}" for time_s in times_s]
+    unit, unit_s = ("s", 1) if shortest_s < 119.5 else ("min", 60) if shortest_s < 7_200 else ("h", 3_600)
+    return [f"{time_s / unit_s:,.{1 if time_s / unit_s < 9.95 else 0}f} {unit}" for time_s in times_s]
 
 
 def _estimate(time_s: Range) -> tuple[str, str]:
@@ -122,19 +122,19 @@ def _estimate(time_s: Range) -> tuple[str, str]:
 def _describe_verdict(result: PlanResult) -> str:
     prediction, trouble = result.prediction, result.prediction.trouble
     if trouble is None:
-        likely, span = _estimate(prediction.total_wait_s)
+        likely, range_text = _estimate(prediction.total_wait_s)
         wait = f"the longest wait, for {_STAGES[prediction.waits_for]}, is about {likely}"
-        wait += "" if span == likely else f" ({span})"
+        wait += "" if range_text == likely else f" ({range_text})"
         if prediction.total_wait_s.high < 1:
             wait = "nobody waits as long as a second"
         if prediction.turned_away:
             wait = f"up to {prediction.turned_away:,} people get a page that retries, and {wait}"
         return f"It {'holds' if prediction.holds else 'is slow'}: {wait}."
     # The range of people who can be served, rounded to two significant digits.
-    room = " to ".join(
+    capacity = " to ".join(
         f"{float(f'{people:.2g}'):,.0f}" for people in (trouble.people.low, trouble.people.high)
     )
-    reason = _TROUBLES[trouble.kind].format(room=room)
+    reason = _TROUBLES[trouble.kind].format(capacity=capacity)
     if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
         reason = "the processes alone need more memory than there is"
     if prediction.verdict is Verdict.CLOSE:
@@ -143,19 +143,19 @@ def _describe_verdict(result: PlanResult) -> str:
 
 
 def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, str, str]]:
-    def timed(name: str, time_s: Range) -> tuple[str, str, str]:
+    def duration_row(name: str, time_s: Range) -> tuple[str, str, str]:
         return name, *_estimate(time_s)
 
     if situation.draw is DrawState.PENDING:
         yield "seats gone", "at the draw", ""
     elif situation.seats and prediction.sold_out_s:
-        yield timed("seats gone", prediction.sold_out_s)
+        yield duration_row("seats gone", prediction.sold_out_s)
     else:
         yield "seats gone", "never" if situation.seats else "already", ""
-    yield timed("half have an answer", prediction.half_answered_s)
-    yield timed("all have an answer", prediction.all_answered_s)
+    yield duration_row("half have an answer", prediction.half_answered_s)
+    yield duration_row("all have an answer", prediction.all_answered_s)
     if _estimate(prediction.longest_wait_s) != _estimate(prediction.all_answered_s):
-        yield timed("longest wait for an answer", prediction.longest_wait_s)
+        yield duration_row("longest wait for an answer", prediction.longest_wait_s)
     limit = _LIMITS.get(prediction.trouble.kind) if prediction.trouble else None
     limit = limit or (None if prediction.holds else _SLOW_STAGES.get(prediction.waits_for))
     slowest = _RESOURCES[prediction.bottleneck] if prediction.bottleneck else "nothing"
@@ -169,25 +169,27 @@ def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, s
     if prediction.turned_away:
         yield "wait on a page that retries", f"{prediction.turned_away:,} people", ""
     if prediction.paid_s:
-        yield timed("last payment", prediction.paid_s)
+        yield duration_row("last payment", prediction.paid_s)
     if prediction.mailed_s:
-        yield timed("last mail", prediction.mailed_s)
+        yield duration_row("last mail", prediction.mailed_s)
 
 
 def _describe_failure(failure: Failure) -> str:
+    """Describe how much longer people wait if a process or a machine fails during the sale."""
+
     def source(*, is_rehearsed: bool) -> str:
         return "rehearsed here" if is_rehearsed else "from the manual"
 
-    process, node = _format_durations(failure.process_s, failure.node_s or failure.process_s)
+    process_delay, machine_delay = _format_durations(failure.process_s, failure.node_s or failure.process_s)
     if failure.node_s is None:
         return (
-            f"If Veltrix crashes at the worst moment, people wait about {process} longer, and no accepted "
-            "order is lost. If the machine fails, the sale stops until it is back."
+            f"If Veltrix crashes at the worst moment, people wait about {process_delay} longer, and no "
+            "accepted order is lost. If the machine fails, the sale stops until it is back."
         )
     recovery = failure.recovery
     return (
-        f"If a process fails at the worst moment, people wait up to {process} longer "
-        f"({source(is_rehearsed=recovery.is_process_rehearsed)}), and {node} if a machine fails "
+        f"If a process fails at the worst moment, people wait up to {process_delay} longer "
+        f"({source(is_rehearsed=recovery.is_process_rehearsed)}), and {machine_delay} if a machine fails "
         f"({source(is_rehearsed=recovery.is_node_rehearsed)}). No accepted order is lost."
     )
 

@@ -66,7 +66,7 @@ def top(
 
 
 def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dict[str, str]:
-    """The URLs of the processes, with their names if known."""
+    """Map the base URL of each process to its name, or to "" if the name is unknown."""
     from urllib.parse import urlsplit
 
     from veltrix.cli.common.failures import Failure
@@ -84,7 +84,8 @@ def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dic
                 )
         return dict.fromkeys(map(_base_url, urls), "")
     config = configured(file).config
-    default_urls = [platform_urls(config)[1]]
+    _, local_url = platform_urls(config)
+    default_urls = [local_url]
     if config.clustered:
         default_urls.append(f"http://{config.operations.host}:{config.operations.port}")
     return dict.fromkeys(default_urls, "")
@@ -120,7 +121,7 @@ def _clock() -> str:
     return time.strftime("%H:%M:%S")
 
 
-def _print(frame: Frame, count: int, *, as_json: bool) -> None:
+def _print(frame: Frame, process_count: int, *, as_json: bool) -> None:
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -131,7 +132,11 @@ def _print(frame: Frame, count: int, *, as_json: bool) -> None:
     out = console()
     if not out.is_terminal:
         out.width = 160
-    out.print(render_frame(frame, f"Veltrix, {count} process{'es' if count != 1 else ''} at {_clock()}"))
+    out.print(
+        render_frame(
+            frame, f"Veltrix, {process_count} process{'es' if process_count != 1 else ''} at {_clock()}"
+        )
+    )
 
 
 def _run_live_view(view: View, urls: Collection[str], interval: float) -> None:

@@ -1,6 +1,6 @@
 """Computes the metrics and problems that `veltrix top` shows for payments, refunds and background jobs.
 
-A `Page` is one scrape of a process's metrics. The journal is the accounting record of all money movements.
+The journal is the accounting record of all money movements.
 """
 
 from __future__ import annotations
@@ -29,16 +29,16 @@ class MoneyFigures(TypedDict):
     """The number of failed balance checks since the processes started."""
 
 
-def money_figures(pages: Sequence[Page]) -> MoneyFigures:
+def money_figures(scrapes: Sequence[Page]) -> MoneyFigures:
     """Combine the processes' metrics. Gauges use the maximum, because all processes read the same stores."""
 
     def greatest(metric: str) -> float:
-        return max((page.sum(metric) for page in pages), default=0.0)
+        return max((scrape.sum(metric) for scrape in scrapes), default=0.0)
 
     def greatest_by(metric: str, label: str) -> dict[str, float]:
         values: dict[str, float] = {}
-        for page in pages:
-            for name, value in page.by(metric, label).items():
+        for scrape in scrapes:
+            for name, value in scrape.by(metric, label).items():
                 values[name] = max(value, values.get(name, 0.0))
         return values
 
@@ -50,7 +50,7 @@ def money_figures(pages: Sequence[Page]) -> MoneyFigures:
         organizers_with_refused_webhooks=greatest("veltrix_provider_webhooks_refused_organizers"),
         journal_lag_s=greatest("veltrix_journal_lag_seconds"),
         journal_unbalanced=sum(
-            page.sum("veltrix_journal_checks_total", outcome="unbalanced") for page in pages
+            scrape.sum("veltrix_journal_checks_total", outcome="unbalanced") for scrape in scrapes
         ),
     )
 

@@ -1,7 +1,7 @@
 """Collects the current problems for `veltrix top`, from each process and from their combined metrics.
 
-A `Page` is one scrape of a process's metrics. Problems are ongoing conditions that a single scrape reveals,
-whereas the incidents in `view.py` are changes between two scrapes.
+Problems are ongoing conditions that a single scrape reveals, whereas the incidents in `view.py` are changes
+between two scrapes.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ _BROKERS_NEEDED: Final = 2
 """The number of Kafka brokers that must run for appends to succeed."""
 
 
-def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+def problems(scrapes: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return all current problems, each with the processes that report it."""
     rows: dict[tuple[str, str], dict[str, Any]] = {}
-    reports = [(diagnosis, [page.name]) for page in pages for diagnosis in _process_problems(page)]
+    reports = [(diagnosis, [scrape.name]) for scrape in scrapes for diagnosis in _process_problems(scrape)]
     cluster_wide = (
-        *_unreachable_brokers(pages),
+        *_unreachable_brokers(scrapes),
         *_lagging_partitions(partitions),
-        *_failing_targets(pages),
-        *_expiring_certificates(pages),
-        *money_problems(money_figures(pages)),
+        *_failing_targets(scrapes),
+        *_expiring_certificates(scrapes),
+        *money_problems(money_figures(scrapes)),
     )
     reports += [(diagnosis, []) for diagnosis in cluster_wide]
     for diagnosis, reporters in reports:
@@ -41,22 +41,24 @@ def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> 
     return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in rows.values()]
 
 
-def _process_problems(page: Page) -> list[Diagnosis]:
-    """Return a process's problems from `/readyz`, or from its metrics for an older version."""
-    if page.error:
-        return [Diagnosis("gone", f"the process does not answer: {page.error}", "start it, and read its log")]
-    if page.problems is not None:
-        return page.problems
+def _process_problems(scrape: Page) -> list[Diagnosis]:
+    """Return a process's problems from `/readyz`, or from its metrics if `/readyz` has no such list."""
+    if scrape.error:
+        return [
+            Diagnosis("gone", f"the process does not answer: {scrape.error}", "start it, and read its log")
+        ]
+    if scrape.problems is not None:
+        return scrape.problems
     return collect_diagnoses(
-        {check: bool(passes) for check, passes in page.by("veltrix_ready", "check").items()}
+        {check: bool(passes) for check, passes in scrape.by("veltrix_ready", "check").items()}
     )
 
 
-def _unreachable_brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+def _unreachable_brokers(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
     """Report Kafka brokers to which no process is connected."""
     connected: dict[str, bool] = {}
-    for page in pages:
-        for labels, up in page.samples.get("veltrix_kafka_broker_up", {}).items():
+    for scrape in scrapes:
+        for labels, up in scrape.samples.get("veltrix_kafka_broker_up", {}).items():
             broker = dict(labels).get("broker", "")
             connected[broker] = connected.get(broker, False) or bool(up)
     down = sorted(broker for broker, up in connected.items() if not up)
@@ -71,9 +73,9 @@ def _unreachable_brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
         yield Diagnosis("brokers", f"{subject} gone: one more, and requests get 503", "start it again")
 
 
-def _failing_targets(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+def _failing_targets(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
     """Report mail servers and webhook endpoints whose circuit breaker is open."""
-    failing = max((page.sum("veltrix_notice_targets", state="open") for page in pages), default=0)
+    failing = max((scrape.sum("veltrix_notice_targets", state="open") for scrape in scrapes), default=0)
     if failing:
         yield Diagnosis(
             "breakers",
@@ -82,14 +84,16 @@ def _failing_targets(pages: Sequence[Page]) -> Iterator[Diagnosis]:
         )
 
 
-def _expiring_certificates(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+def _expiring_certificates(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
     """Report certificates that have expired, or expire within a few days."""
     expiries: dict[str, float] = {}
-    for page in pages:
-        for setting, end_s in page.by("veltrix_certificate_not_after_timestamp_seconds", "setting").items():
-            expiries[setting] = min(end_s, expiries.get(setting, end_s))
-    for setting, end_s in expiries.items():
-        days = (end_s - time.time()) / _DAY_S
+    for scrape in scrapes:
+        for setting, expires_s in scrape.by(
+            "veltrix_certificate_not_after_timestamp_seconds", "setting"
+        ).items():
+            expiries[setting] = min(expires_s, expiries.get(setting, expires_s))
+    for setting, expires_s in expiries.items():
+        days = (expires_s - time.time()) / _DAY_S
         if days < _DAYS_LEFT:
             state = f"ends in {days:.0f} days" if days > 0 else "has expired: connections fail"
             yield Diagnosis(
@@ -100,7 +104,7 @@ def _expiring_certificates(pages: Sequence[Page]) -> Iterator[Diagnosis]:
 
 
 def _lagging_partitions(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
-    """Report log partitions whose oldest unprocessed ("undecided") command has waited at least `LATE_S`."""
+    """Report log partitions whose oldest unprocessed ("undecided") command has waited `MAX_LAG_S` or more."""
     late = [row for row in partitions if row["oldest_s"] >= LATE_S]
     if not late:
         return

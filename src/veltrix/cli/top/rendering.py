@@ -46,8 +46,8 @@ def render_frame(frame: Frame, title: str) -> RenderableType:
 
 
 def _display_text(text: str) -> str:
-    for pattern, words in _WORDING.items():
-        text = re.sub(pattern, words, text)
+    for pattern, replacement in _WORDING.items():
+        text = re.sub(pattern, replacement, text)
     return text
 
 
@@ -89,25 +89,27 @@ def _services(frame: Frame) -> Table:
 
 
 def _throughput(frame: Frame) -> Table:
-    table = _table("per second", *(f">{_display_text(name)}" for name in frame.rates))
-    table.add_row("", *("" if rate is None else f"{rate:,.1f}" for rate in frame.rates.values()))
-    times = Table(box=None, pad_edge=False, header_style="dim", padding=(0, 2, 0, 0))
+    rate_table = _table("per second", *(f">{_display_text(name)}" for name in frame.rates))
+    rate_table.add_row("", *("" if rate is None else f"{rate:,.1f}" for rate in frame.rates.values()))
+    latency_table = Table(box=None, pad_edge=False, header_style="dim", padding=(0, 2, 0, 0))
     for name in ("latency", *frame.latencies):
-        times.add_column(_display_text(name), justify="left" if name == "latency" else "right")
+        latency_table.add_column(_display_text(name), justify="left" if name == "latency" else "right")
     for percentile in ("p50", "p99"):
-        times.add_row(
+        latency_table.add_row(
             percentile,
             *(_format_duration(percentiles[percentile]) for percentiles in frame.latencies.values()),
         )
-    waiting = {name: value for name, value in frame.notices.items() if value}
-    counts = ", ".join(f"{name} {value:,.0f}" for name, value in waiting.items() if not name.endswith("_s"))
-    oldest = frame.notices.get("oldest_pending_s", 0.0)
+    notice_figures = {name: value for name, value in frame.notices.items() if value}
+    counts = ", ".join(
+        f"{name} {value:,.0f}" for name, value in notice_figures.items() if not name.endswith("_s")
+    )
+    oldest_s = frame.notices.get("oldest_pending_s", 0.0)
     layout = Table(box=None, pad_edge=False, show_header=False)
-    layout.add_row(table)
-    layout.add_row(times)
+    layout.add_row(rate_table)
+    layout.add_row(latency_table)
     if frame.notices:
         layout.add_row(
-            Text(f"notices: {counts or 'none'}; the oldest pending one is {_format_duration(oldest)} old")
+            Text(f"notices: {counts or 'none'}; the oldest pending one is {_format_duration(oldest_s)} old")
         )
     if ages := frame.money["oldest_due_s"]:
         due = ", ".join(
@@ -127,10 +129,10 @@ def _partitions(frame: Frame) -> Table:
     table = _table(
         "partition", "owner", ">undecided", ">oldest", ">unpublished", ">per second", ">next offset"
     )
-    ranked = sorted(
+    worst_first = sorted(
         frame.partitions, key=lambda row: (bool(row["owner"]), -row["oldest_s"], -row["undecided"])
     )
-    for row in sorted(ranked[:PARTITIONS_SHOWN], key=lambda row: int(row["partition"])):
+    for row in sorted(worst_first[:PARTITIONS_SHOWN], key=lambda row: int(row["partition"])):
         late = row["oldest_s"] >= LATE_S
         table.add_row(
             row["partition"],
@@ -141,8 +143,8 @@ def _partitions(frame: Frame) -> Table:
             "" if row["per_second"] is None else f"{row['per_second']:,.1f}",
             "" if row["next_offset"] is None else f"{row['next_offset']:,.0f}",
         )
-    if len(ranked) > PARTITIONS_SHOWN:
-        table.caption = f"{len(ranked) - PARTITIONS_SHOWN} more, with less lag"
+    if len(worst_first) > PARTITIONS_SHOWN:
+        table.caption = f"{len(worst_first) - PARTITIONS_SHOWN} more, with less lag"
     return table
 
 

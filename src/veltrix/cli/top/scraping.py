@@ -81,7 +81,7 @@ class Page:
 
 
 def fetch_all(urls: Iterable[str]) -> list[Page]:
-    """Fetch the pages of all processes in parallel."""
+    """Scrape all processes in parallel."""
     url_list = list(urls)
     with ThreadPoolExecutor(max_workers=max(1, min(32, len(url_list)))) as pool:
         return list(pool.map(fetch, url_list))
@@ -94,21 +94,21 @@ def fetch(url: str) -> Page:
     try:
         with opener.open(f"{url}/metrics", timeout=TIMEOUT_S) as response:
             text = response.read(PAGE_MAX_BYTES).decode("utf-8", "replace")
-        page = Page(url, at_s, parse_metrics(text))
+        scrape = Page(url, at_s, parse_metrics(text))
     except (OSError, ValueError) as error:
         return Page(url, at_s, error=_describe_error(error))
-    if not page.samples:
-        page.error = "answers, but is no process of Veltrix"
-        return page
+    if not scrape.samples:
+        scrape.error = "answers, but is no process of Veltrix"
+        return scrape
     try:
         with opener.open(f"{url}/hot-events", timeout=TIMEOUT_S) as response:
             document = json.loads(response.read(PAGE_MAX_BYTES))
-        page.hot = list(document["events"])[:HOT_MAX]
-        page.hot_window_s = float(document["window_s"])
+        scrape.hot = list(document["events"])[:HOT_MAX]
+        scrape.hot_window_s = float(document["window_s"])
     except (OSError, ValueError, KeyError, TypeError):
-        page.hot = []  # an older version, or a process without events
-    page.problems = _problems(opener, url)
-    return page
+        scrape.hot = []  # the process does not serve /hot-events, or has no events
+    scrape.problems = _problems(opener, url)
+    return scrape
 
 
 def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
@@ -117,7 +117,7 @@ def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
         try:
             with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
                 text = response.read(PAGE_MAX_BYTES)
-        except HTTPError as error:  # 503 has them too
+        except HTTPError as error:  # a 503 response also lists the problems
             with error:
                 text = error.read(PAGE_MAX_BYTES)
         document = json.loads(text)

@@ -1,8 +1,8 @@
 """Computes what `veltrix top` displays from the previous and the current metrics, without I/O.
 
-A `Page` is one scrape of one process's metrics. The metrics follow a write request: its command is appended
-to a log partition and decided (accepted or refused), the resulting facts are published, and notices (mails
-and webhooks) are delivered ("told"). The labels here appear in `--json`; `rendering.py` rewords some of them.
+The metrics follow a write request: its command is appended to a log partition and decided (accepted or
+refused), the resulting facts are published, and notices (mails and webhooks) are delivered ("told"). The
+labels here appear in `--json`; `rendering.py` rewords some of them.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ RATES: Final[tuple[tuple[str, str, dict[str, str]], ...]] = (
 )
 # Display names of engines; only a cluster has them.
 ENGINES: Final = {"log": "Kafka", "ledger": "PostgreSQL"}
-# Metrics that are 0 or 1, and the texts for their changes.
+# Metrics that are 0 or 1, as (metric, label, text for a change to 1, text for a change to 0).
 STATES: Final = (
     ("veltrix_engine_up", "engine", "answers again", "is silent"),
     ("veltrix_ready", "check", "is so again", "is no longer so"),
@@ -100,70 +100,78 @@ class Frame:
 
 @dataclass(slots=True)
 class View:
-    """Keeps the previous pages and recent incidents. `names` has the known names of processes by URL."""
+    """Keeps the previous scrapes and recent incidents. `names` has the known names of processes by URL."""
 
     names: dict[str, str] = field(default_factory=dict)
     before: dict[str, Page] = field(default_factory=dict)
     """The previous scrape of each process, by URL."""
     incidents: deque[dict[str, Any]] = field(default_factory=lambda: deque(maxlen=INCIDENTS_KEPT))
 
-    def frame(self, pages: Sequence[Page], clock: str) -> Frame:
-        """Compute the next frame from these pages. `clock` is the time shown for new incidents."""
-        for page in pages:
-            service = page.label("veltrix_build_info", "service")
-            if service and not self.names.get(page.url):
-                self.names[page.url] = service
-            page.name = f"{self.names.get(page.url, '')} {page.url.partition('://')[2]}".strip()
-        pairs = [(self.before.get(page.url), page) for page in pages]
-        for before, page in pairs:
-            for incident in _incidents(before, page):
-                self._add_incident(incident, clock)
+    def frame(self, scrapes: Sequence[Page], time_of_day: str) -> Frame:
+        """Compute the next frame from these scrapes. New incidents are stamped with `time_of_day`."""
+        for scrape in scrapes:
+            service = scrape.label("veltrix_build_info", "service")
+            if service and not self.names.get(scrape.url):
+                self.names[scrape.url] = service
+            scrape.name = f"{self.names.get(scrape.url, '')} {scrape.url.partition('://')[2]}".strip()
+        pairs = [(self.before.get(scrape.url), scrape) for scrape in scrapes]
+        for before, scrape in pairs:
+            for incident in _incidents(before, scrape):
+                self._add_incident(incident, time_of_day)
         comparable = [
-            (before, now) for before, now in pairs if before is not None and _is_same_run(before, now)
+            (before, current)
+            for before, current in pairs
+            if before is not None and _is_same_run(before, current)
         ]
         partitions = _partitions(pairs)
         frame = Frame(
-            [_service(before, page) for before, page in pairs],
+            [_service(before, scrape) for before, scrape in pairs],
             {name: _rate(comparable, metric, labels) for name, metric, labels in RATES},
             {name: _quantiles(comparable, metric) for name, metric in LATENCIES},
             partitions,
-            _resource_limits(pages),
-            _busiest_events(pages),
-            _notices(pages),
+            _resource_limits(scrapes),
+            _busiest_events(scrapes),
+            _notices(scrapes),
             list(self.incidents),
-            problems(pages, partitions),
-            money_figures(pages),
+            problems(scrapes, partitions),
+            money_figures(scrapes),
         )
-        self.before = {page.url: page for page in pages}
+        self.before = {scrape.url: scrape for scrape in scrapes}
         return frame
 
-    def _add_incident(self, incident: Incident, clock: str) -> None:
+    def _add_incident(self, incident: Incident, time_of_day: str) -> None:
         """Add an incident, newest first. Repeated ones are merged, so that their cause stays visible."""
-        since, count = clock, incident.times
+        since, count = time_of_day, incident.times
         for earlier in list(self.incidents):
             if count and (earlier["process"], earlier["what"]) == (incident.process, incident.what):
                 since, count = earlier["since"], count + earlier["count"]
                 self.incidents.remove(earlier)
         self.incidents.appendleft(
-            {"since": since, "at": clock, "process": incident.process, "what": incident.what, "count": count}
+            {
+                "since": since,
+                "at": time_of_day,
+                "process": incident.process,
+                "what": incident.what,
+                "count": count,
+            }
         )
 
 
-def _is_same_run(before: Page, now: Page) -> bool:
-    """Whether the process was not restarted between the pages."""
-    started = "process_start_time_seconds"
-    return not before.error and not now.error and before.sum(started) == now.sum(started)
+def _is_same_run(before: Page, current: Page) -> bool:
+    """Return whether both scrapes succeeded, and the process was not restarted between them."""
+    start_metric = "process_start_time_seconds"
+    return not before.error and not current.error and before.sum(start_metric) == current.sum(start_metric)
 
 
-def _delta(before: Page, now: Page, metric: str, **labels: str) -> float:
-    return max(0.0, now.sum(metric, **labels) - before.sum(metric, **labels))
+def _delta(before: Page, current: Page, metric: str, **labels: str) -> float:
+    return max(0.0, current.sum(metric, **labels) - before.sum(metric, **labels))
 
 
 def _rate(comparable: Sequence[tuple[Page, Page]], metric: str, labels: dict[str, str]) -> float | None:
     rates = [
-        _delta(before, now, metric, **labels) / (now.at_s - before.at_s)
-        for before, now in comparable
-        if metric in now.samples and now.at_s > before.at_s
+        _delta(before, current, metric, **labels) / (current.at_s - before.at_s)
+        for before, current in comparable
+        if metric in current.samples and current.at_s > before.at_s
     ]
     return round(sum(rates), 2) if rates else None
 
@@ -171,8 +179,8 @@ def _rate(comparable: Sequence[tuple[Page, Page]], metric: str, labels: dict[str
 def _quantiles(comparable: Sequence[tuple[Page, Page]], metric: str) -> dict[str, float | None]:
     """Return the median and the 99th percentile of a histogram's observations between two scrapes."""
     buckets: dict[float, float] = {}
-    for before, now in comparable:
-        for labels, value in now.samples.get(f"{metric}_bucket", {}).items():
+    for before, current in comparable:
+        for labels, value in current.samples.get(f"{metric}_bucket", {}).items():
             previous = before.samples.get(f"{metric}_bucket", {}).get(labels, 0.0)
             bound = float(dict(labels)["le"])
             buckets[bound] = buckets.get(bound, 0.0) + max(0.0, value - previous)
@@ -180,45 +188,50 @@ def _quantiles(comparable: Sequence[tuple[Page, Page]], metric: str) -> dict[str
 
 
 def quantile(buckets: dict[float, float], share: float) -> float | None:
-    """A quantile of cumulative buckets, interpolated as Prometheus does; None when they are empty."""
+    """Interpolate a quantile as Prometheus does, or return None if there are no observations.
+
+    `buckets` maps each upper bound to a cumulative count, so the last bucket holds the total.
+    """
     ordered = sorted(buckets.items())
     if not ordered or not ordered[-1][1]:
         return None
     rank = share * ordered[-1][1]
-    for (low, below), (high, upto) in pairwise([(0.0, 0.0), *ordered]):
-        if upto >= rank and upto > below:
-            if high == float("inf"):
-                return low
-            return low + (high - low) * (rank - below) / (upto - below)
+    for (low_bound, low_count), (high_bound, high_count) in pairwise([(0.0, 0.0), *ordered]):
+        if high_count >= rank and high_count > low_count:
+            if high_bound == float("inf"):
+                return low_bound
+            return low_bound + (high_bound - low_bound) * (rank - low_count) / (high_count - low_count)
     return None
 
 
-def _service(before: Page | None, page: Page) -> dict[str, Any]:
-    ready = page.by("veltrix_ready", "check")
-    failed_checks = [check for check, passes in ready.items() if not passes]
+def _service(before: Page | None, scrape: Page) -> dict[str, Any]:
+    readiness_checks = scrape.by("veltrix_ready", "check")
+    failed_checks = [check for check, passes in readiness_checks.items() if not passes]
     unreachable = [
         f"{ENGINES.get(engine, engine)} is silent"
-        for engine, up in page.by("veltrix_engine_up", "engine").items()
+        for engine, up in scrape.by("veltrix_engine_up", "engine").items()
         if not up
     ]
-    alive = before is not None and _is_same_run(before, page)
-    span_s = page.at_s - before.at_s if before is not None and alive else 0.0
-    cpu = _delta(before, page, "process_cpu_seconds_total") / span_s if before and span_s > 0 else None
+    is_same_run = before is not None and _is_same_run(before, scrape)
+    elapsed_s = scrape.at_s - before.at_s if before is not None and is_same_run else 0.0
+    cpu = (
+        _delta(before, scrape, "process_cpu_seconds_total") / elapsed_s if before and elapsed_s > 0 else None
+    )
     return {
-        "name": page.name,
-        "url": page.url,
+        "name": scrape.name,
+        "url": scrape.url,
         "state": "gone"
-        if page.error
+        if scrape.error
         else "ready"
-        if ready and OPTIONAL.issuperset(failed_checks)
+        if readiness_checks and OPTIONAL.issuperset(failed_checks)
         else "not ready",
-        "why": page.error or ", ".join([*failed_checks, *unreachable]),
-        "version": page.label("veltrix_build_info", "version"),
+        "why": scrape.error or ", ".join([*failed_checks, *unreachable]),
+        "version": scrape.label("veltrix_build_info", "version"),
         "cpu": None if cpu is None else round(cpu, 3),
-        "memory_bytes": page.sum("process_resident_memory_bytes") or None,
-        "partitions": page.sum("veltrix_terms_held") if "veltrix_terms_held" in page.samples else None,
-        "lease_s": page.sum("veltrix_lease_margin_seconds")
-        if "veltrix_lease_margin_seconds" in page.samples
+        "memory_bytes": scrape.sum("process_resident_memory_bytes") or None,
+        "partitions": scrape.sum("veltrix_terms_held") if "veltrix_terms_held" in scrape.samples else None,
+        "lease_s": scrape.sum("veltrix_lease_margin_seconds")
+        if "veltrix_lease_margin_seconds" in scrape.samples
         else None,
     }
 
@@ -226,32 +239,36 @@ def _service(before: Page | None, page: Page) -> dict[str, Any]:
 def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any]]:
     """Return each partition's owner and lag. Without an owner, use the registration service's estimate."""
     rows: dict[str, dict[str, Any]] = {}
-    for _, page in pairs:
-        oldest = page.by("veltrix_oldest_undecided_estimate_seconds", "partition")
-        for partition, undecided in page.by("veltrix_undecided_estimate", "partition").items():
+    for _, scrape in pairs:
+        oldest = scrape.by("veltrix_oldest_undecided_estimate_seconds", "partition")
+        for partition, undecided in scrape.by("veltrix_undecided_estimate", "partition").items():
             row = rows.setdefault(partition, _empty_partition_row(partition))
             row["undecided"] = max(row["undecided"], undecided)
             row["oldest_s"] = max(row["oldest_s"], oldest.get(partition, 0.0))
-    for before, page in pairs:
-        offsets = page.by("veltrix_next_offset", "partition")
-        oldest = page.by("veltrix_oldest_undecided_seconds", "partition")
-        unpublished = page.by("veltrix_facts_unpublished", "partition")
-        for partition, undecided in page.by("veltrix_undecided_commands", "partition").items():
+    for before, scrape in pairs:
+        offsets = scrape.by("veltrix_next_offset", "partition")
+        oldest = scrape.by("veltrix_oldest_undecided_seconds", "partition")
+        unpublished = scrape.by("veltrix_facts_unpublished", "partition")
+        for partition, undecided in scrape.by("veltrix_undecided_commands", "partition").items():
             row = rows.setdefault(partition, _empty_partition_row(partition))
-            previous = (
+            previous_offset = (
                 before.by("veltrix_next_offset", "partition").get(partition) if before is not None else None
             )
-            moved = (
-                None if previous is None or before is None else offsets.get(partition, previous) - previous
+            processed_count = (
+                None
+                if previous_offset is None or before is None
+                else offsets.get(partition, previous_offset) - previous_offset
             )
-            span_s = page.at_s - before.at_s if before is not None else 0.0
+            elapsed_s = scrape.at_s - before.at_s if before is not None else 0.0
             row |= {
-                "owner": page.name,
+                "owner": scrape.name,
                 "undecided": undecided,
                 "oldest_s": oldest.get(partition, 0.0),
                 "unpublished": unpublished.get(partition, 0.0),
                 "next_offset": offsets.get(partition),
-                "per_second": round(moved / span_s, 2) if moved is not None and span_s > 0 else None,
+                "per_second": round(processed_count / elapsed_s, 2)
+                if processed_count is not None and elapsed_s > 0
+                else None,
             }
     return sorted(rows.values(), key=lambda row: int(row["partition"]))
 
@@ -261,65 +278,65 @@ def _empty_partition_row(partition: str) -> dict[str, Any]:
             "next_offset": None, "per_second": None}  # fmt: skip
 
 
-def _resource_limits(pages: Sequence[Page]) -> list[dict[str, Any]]:
+def _resource_limits(scrapes: Sequence[Page]) -> list[dict[str, Any]]:
     """Return the limited resources that are in use, highest utilization first."""
     rows = []
-    for page in pages:
-        maximums = page.by("veltrix_bound_max", "bound")
-        for bound, used in page.by("veltrix_bound_used", "bound").items():
+    for scrape in scrapes:
+        maximums = scrape.by("veltrix_bound_max", "bound")
+        for bound, used in scrape.by("veltrix_bound_used", "bound").items():
             if used and maximums.get(bound):
                 share = used / maximums[bound]
-                rows.append({"process": page.name, "bound": bound, "used": used, "max": maximums[bound],
+                rows.append({"process": scrape.name, "bound": bound, "used": used, "max": maximums[bound],
                               "share": round(share, 4)})  # fmt: skip
     return sorted(rows, key=lambda row: -row["share"])
 
 
-def _busiest_events(pages: Sequence[Page]) -> list[dict[str, Any]]:
+def _busiest_events(scrapes: Sequence[Page]) -> list[dict[str, Any]]:
     """Return the ten busiest events, preferring the processing service's counts if it reports any."""
-    deciding = [page for page in pages if "veltrix_decisions_total" in page.samples]
-    total: dict[str, dict[str, Any]] = {}
-    for page in deciding or pages:
-        for row in page.hot:
-            sums = total.setdefault(row["event"], dict.fromkeys(row, 0) | {"event": row["event"]})
+    processing_scrapes = [scrape for scrape in scrapes if "veltrix_decisions_total" in scrape.samples]
+    totals_by_event: dict[str, dict[str, Any]] = {}
+    for scrape in processing_scrapes or scrapes:
+        for row in scrape.hot:
+            sums = totals_by_event.setdefault(row["event"], dict.fromkeys(row, 0) | {"event": row["event"]})
             for name, value in row.items():
                 if name != "event":
                     sums[name] = round(sums.get(name, 0) + value, 3)
-    return sorted(total.values(), key=lambda row: -row["per_second"])[:10]
+    return sorted(totals_by_event.values(), key=lambda row: -row["per_second"])[:10]
 
 
-def _notices(pages: Sequence[Page]) -> dict[str, float]:
+def _notices(scrapes: Sequence[Page]) -> dict[str, float]:
     counts: dict[str, float] = {}
-    for page in pages:
-        if page.error:
+    for scrape in scrapes:
+        if scrape.error:
             continue
-        for status, count in page.by("veltrix_notices", "status").items():
+        for status, count in scrape.by("veltrix_notices", "status").items():
             counts[status] = max(counts.get(status, 0.0), count)  # each process counts the same store
-        oldest_s = page.sum("veltrix_notice_oldest_pending_seconds")
+        oldest_s = scrape.sum("veltrix_notice_oldest_pending_seconds")
         counts["oldest_pending_s"] = max(counts.get("oldest_pending_s", 0.0), round(oldest_s, 3))
     return counts
 
 
-def _incidents(before: Page | None, page: Page) -> list[Incident]:
+def _incidents(before: Page | None, scrape: Page) -> list[Incident]:
     """Return the incidents of a process since its previous scrape."""
-    name = page.name
-    if page.error:
-        return [Incident(name, f"gone: {page.error}")] if before is None or not before.error else []
+    name = scrape.name
+    if scrape.error:
+        return [Incident(name, f"gone: {scrape.error}")] if before is None or not before.error else []
     if before is None:
         return []
     if before.error:
         return [Incident(name, "answers")]
-    if not _is_same_run(before, page):
+    if not _is_same_run(before, scrape):
         return [Incident(name, "was started anew")]
     incidents = [
         Incident(name, description, round(count))
         for metric, labels, description in INCIDENTS
-        if (count := _delta(before, page, metric, **labels))
+        if (count := _delta(before, scrape, metric, **labels))
     ]
-    for metric, label, good, bad in STATES:
-        previous, now = (snapshot.by(metric, label) for snapshot in (before, page))
+    for metric, label, recovered_text, failed_text in STATES:
+        previous, current = (snapshot.by(metric, label) for snapshot in (before, scrape))
         incidents += [
-            Incident(name, f"{ENGINES.get(subject, subject)} {good if passes else bad}")
-            for subject, passes in now.items()
+            Incident(name, f"{ENGINES.get(subject, subject)} {recovered_text if passes else failed_text}")
+            for subject, passes in current.items()
             if subject in previous and previous[subject] != passes
         ]
     return incidents

@@ -67,11 +67,11 @@ class Identities:
             self._records.new(member.organizer, record_id, value, now_ms, about=member.id)
         )
 
-    async def unlink(self, member: Member, name: str) -> None:
-        """Remove the member's link whose record id is `name`."""
-        if any(record.id == name for record in await self.for_member(member)):
-            await self._records.remove(member.organizer, name)
-            await self._index.remove(_NO_ORGANIZER, name)
+    async def unlink(self, member: Member, record_id: str) -> None:
+        """Remove a link to a provider account, if the link belongs to this member."""
+        if any(record.id == record_id for record in await self.for_member(member)):
+            await self._records.remove(member.organizer, record_id)
+            await self._index.remove(_NO_ORGANIZER, record_id)
 
 
 def _account_key(identity: Identity) -> str:

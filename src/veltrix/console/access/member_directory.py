@@ -16,7 +16,7 @@ class ConsoleMembers:
         self._sign_ins = sign_ins
 
     async def member_name(self, member: str) -> str:
-        """A member's name, or else their address; empty if the member was removed."""
+        """Return the member's name, or else their e-mail address. Return "" if the member was removed."""
         stored = await self._sign_ins.members.member(member)
         profile = None if stored is None else self._sign_ins.profile(stored)
         return "" if profile is None else profile.name or profile.email

@@ -129,10 +129,10 @@ class OpenIdPages:
     ) -> HttpResponse:
         sign_ins = self.console.sign_ins
         if attempt.member:
-            visit = await sign_ins.visit(request)
-            if visit is None or visit.member.id != attempt.member:
+            session = await sign_ins.visit(request)
+            if session is None or session.member.id != attempt.member:
                 raise Problem("openid_refused")
-            await self._identities.link(visit.member, identity)
+            await self._identities.link(session.member, identity)
             location = b"/console/account?done=openid_linked"
             return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
         if attempt.link:
@@ -155,8 +155,8 @@ class OpenIdPages:
         return self.console.render(request, "choose_team.html", links=links)
 
     def _request(self, attempt: Attempt) -> Request:
-        back_url = f"{self.console.settings.current.base_url}{_PATH}"
-        return Request(back_url, attempt.state, attempt.nonce, attempt.verifier)
+        redirect_uri = f"{self.console.settings.current.base_url}{_PATH}"
+        return Request(redirect_uri, attempt.state, attempt.nonce, attempt.verifier)
 
     def _read_attempt(self, request: HttpRequest) -> Attempt | None:
         """The browser's attempt, if it has not expired."""

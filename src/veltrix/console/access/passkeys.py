@@ -211,17 +211,19 @@ class Passkeys:
         except (msgspec.MsgspecError, ValueError) as error:
             raise _refused(error) from None
         content, tag = challenge[: _TIME_BYTES + _RANDOM_BYTES], challenge[_TIME_BYTES + _RANDOM_BYTES :]
-        until_ms, now_ms = int.from_bytes(content[:_TIME_BYTES], "big"), self._clock.now_ms()
-        if not hmac.compare_digest(tag, self._tag(content, purpose)) or until_ms <= now_ms:
+        expires_ms, now_ms = int.from_bytes(content[:_TIME_BYTES], "big"), self._clock.now_ms()
+        if not hmac.compare_digest(tag, self._tag(content, purpose)) or expires_ms <= now_ms:
             raise Problem("passkey_refused")
-        answered = self._used_challenges.new(_NO_ORGANIZER, challenge.hex(), b"", now_ms, expires_ms=until_ms)
-        if not all(await self._used_challenges.add(answered)):
+        used_challenge = self._used_challenges.new(
+            _NO_ORGANIZER, challenge.hex(), b"", now_ms, expires_ms=expires_ms
+        )
+        if not all(await self._used_challenges.add(used_challenge)):
             raise Problem("passkey_refused")
         return credential, challenge
 
     def _challenge(self, purpose: str) -> bytes:
-        until_ms = self._clock.now_ms() + limits.PASSKEY_ANSWER_S * 1000
-        content = until_ms.to_bytes(_TIME_BYTES, "big") + self._random_bytes.token(_RANDOM_BYTES)
+        expires_ms = self._clock.now_ms() + limits.PASSKEY_ANSWER_S * 1000
+        content = expires_ms.to_bytes(_TIME_BYTES, "big") + self._random_bytes.token(_RANDOM_BYTES)
         return content + self._tag(content, purpose)
 
     def _tag(self, content: bytes, purpose: str) -> bytes:

@@ -94,8 +94,8 @@ class TeamPages:
                 raise
             # The link and remove buttons do not edit the member, so show the stored values after their
             # errors.
-            typed = _fields_of(member) if action else fields
-            return await _access_form(visitor, "member.html", typed, problem, shown=member)
+            shown_fields = _fields_of(member) if action else fields
+            return await _access_form(visitor, "member.html", shown_fields, problem, shown=member)
         return visitor.redirect("/console/team", "saved")
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)

@@ -75,13 +75,13 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     - `back`: the URL of the previous page, if it differs from the form's URL.
     - `announced`: changes as (field, old, new), which can be announced with a note or made silently.
     """
-    words = visitor.text["questions"]
-    custom_notice = words[name].get("mailed")
-    mail_notice = custom_notice or words["mails" if people else "mails_zero"].format(count=people)
+    texts = visitor.text["questions"]
+    custom_notice = texts[name].get("mailed")
+    mail_notice = custom_notice or texts["mails" if people else "mails_zero"].format(count=people)
     if fields.get("notify") == "no" and name == "later_dates":
-        mail_notice = words["mails_zero"]
+        mail_notice = texts["mails_zero"]
     elif people or custom_notice:
-        mail_notice = visitor.promise(f"{mail_notice} {words[name].get('mail_content', '')}".strip())
+        mail_notice = visitor.promise(f"{mail_notice} {texts[name].get('mail_content', '')}".strip())
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     return visitor.page(
         "confirmation.html",
@@ -100,8 +100,8 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         seats=seats,
         page_before=back,
         preview=preview,
-        choice_text=words["choices"][choice].format(money=money, who=who) if choice else "",
-        **{part: text.format(told=mail_notice, who=who, money=money) for part, text in words[name].items()},
+        choice_text=texts["choices"][choice].format(money=money, who=who) if choice else "",
+        **{part: text.format(told=mail_notice, who=who, money=money) for part, text in texts[name].items()},
     )
 
 
@@ -134,7 +134,7 @@ async def settings_question(
     people = await count_recipients(visitor, event)
     current, now_ms = event_json(event), visitor.console.clock.now_ms()
     windows = changes.get("windows", current["windows"])
-    closes = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
+    closes_sale = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
     existing_ids = {code.id for code in event.access_codes or ()}
     new_codes = [code for code in changes.get("access_codes", ()) if code.get("id") not in existing_ids]
     changes_time_or_place = any(
@@ -142,10 +142,10 @@ async def settings_question(
     )
     if changes_time_or_place:
         people += await unanswered_invitations(visitor, event)
-    questions = {
+    needed_confirmations = {
         "move_event": bool(people) and changes_time_or_place,
         "lock_event": any(code.get("locks", True) for code in new_codes),
-        "close_event": closes and event.status == "open",
+        "close_event": closes_sale and event.status == "open",
     }
     answered = sure.split()
     # `join_url` is the link to an online event. Its change concerns only confirmed attendees.
@@ -161,20 +161,25 @@ async def settings_question(
         if entrants:
             return "move_draw", entrants
     return next(
-        ((name, people) for name, applies in questions.items() if applies and name not in answered), None
+        (
+            (name, people)
+            for name, applies in needed_confirmations.items()
+            if applies and name not in answered
+        ),
+        None,
     )
 
 
 def _open_at(windows: list[dict[str, Any]], now_ms: int) -> bool:
     """Whether registration is open at `now_ms`. Invalid times are left for the API to reject."""
 
-    def instant(text: str | None, default: float) -> float:
+    def parse_ms(text: str | None, default: float) -> float:
         try:
             return default if text is None else datetime.fromisoformat(text).timestamp() * 1000
         except ValueError:
             return now_ms
 
     return not windows or any(
-        instant(window["opens_at"], 0) <= now_ms < instant(window["closes_at"], float("inf"))
+        parse_ms(window["opens_at"], 0) <= now_ms < parse_ms(window["closes_at"], float("inf"))
         for window in windows
     )

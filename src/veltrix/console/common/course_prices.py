@@ -53,7 +53,7 @@ async def events_of_course(visitor: Visitor, series: str) -> dict[str, EventOut]
 
 def prices_for(visitor: Visitor, dates: Sequence[EventOut]) -> list[str]:
     """Describe the total price over all `dates` for each ticket type of the first one."""
-    words, lines = visitor.text["series"]["course_price"], []
+    template, lines = visitor.text["series"]["course_price"], []
     for ticket_type in dates[0].categories:
         prices = [
             candidate.price.amount_minor
@@ -64,6 +64,6 @@ def prices_for(visitor: Visitor, dates: Sequence[EventOut]) -> list[str]:
         if ticket_type.addon_to is None and any(prices):
             total = visitor.fmt.money(sum(prices), ticket_type.price.currency)
             lines.append(
-                words.format(ticket=text_of(ticket_type.title, visitor), sum=total, count=len(prices))
+                template.format(ticket=text_of(ticket_type.title, visitor), sum=total, count=len(prices))
             )
     return lines

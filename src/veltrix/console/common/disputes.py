@@ -10,15 +10,15 @@ from veltrix.payments.online.records import ACCEPTED
 
 
 def describe_dispute(visitor: Visitor, zone: str, payment: PaymentShown) -> str:
-    words = visitor.text["online_payment"]
-    sentences = [words["disputes"][payment.dispute_status]]
+    texts = visitor.text["online_payment"]
+    sentences = [texts["disputes"][payment.dispute_status]]
     if payment.respond_by:
         sentences.append(
-            words["respond_by"].format(time=visitor.fmt.when(payment.respond_by, zone, short=True))
+            texts["respond_by"].format(time=visitor.fmt.when(payment.respond_by, zone, short=True))
         )
     refunded_minor = sum(refund.amount_minor for refund in payment.refunds if refund.state in ACCEPTED)
     if refunded_minor and payment.is_contested:
         sentences.append(
-            words["already_refunded"].format(amount=visitor.fmt.money(refunded_minor, payment.currency))
+            texts["already_refunded"].format(amount=visitor.fmt.money(refunded_minor, payment.currency))
         )
     return " ".join(sentences)
