@@ -102,9 +102,9 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
         return state.until_ms
     months = max((terms.months for terms in pass_terms_of(spec, registration)), default=0)
     purchase_date = _day(_bought_ms(registration), spec.time_zone)
-    year, month = divmod(purchase_date.year * _MONTHS + purchase_date.month - 1 + months, _MONTHS)
-    day = min(purchase_date.day, monthrange(year, month + 1)[1])
-    return _end_ms(date(year, month + 1, day), spec.time_zone)
+    year, month_index = divmod(purchase_date.year * _MONTHS + purchase_date.month - 1 + months, _MONTHS)
+    day = min(purchase_date.day, monthrange(year, month_index + 1)[1])
+    return _end_ms(date(year, month_index + 1, day), spec.time_zone)
 
 
 def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
@@ -134,23 +134,26 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
 
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets with their withdrawal fees: the price of the used visits, up to the amount paid."""
-    used, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
-    left_minor = registration.spendable_minor()
+    used_visits, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
+    available_minor = registration.spendable_minor()
     tickets = list(registration.seats)
     for index, ticket in enumerate(tickets):
         if not ticket.price_minor or not ticket.active:
             continue
-        kept_minor = ticket.price_minor
+        fee_minor = ticket.price_minor
         if _terms_of(spec, ticket) is not None:
-            unused = max(0, all_visits - used)
-            kept_minor -= part_minor(ticket.price_minor, unused, max(1, all_visits), ticket.currency)
-        kept_minor = min(left_minor, kept_minor)
-        tickets[index], left_minor = replace(ticket, kept_minor=kept_minor), left_minor - kept_minor
+            unused_visits = max(0, all_visits - used_visits)
+            fee_minor -= part_minor(ticket.price_minor, unused_visits, max(1, all_visits), ticket.currency)
+        fee_minor = min(available_minor, fee_minor)
+        tickets[index], available_minor = replace(ticket, kept_minor=fee_minor), available_minor - fee_minor
     return tuple(tickets)
 
 
 def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
-    """After a withdrawal, charge only the visits that have begun, or were `admitted` early."""
+    """Update the withdrawn registration `after` in place, charging only for visits that took place.
+
+    These are the visits that have begun, and those whose ids are in `admitted` because of an early check-in.
+    """
     state = state_of(after)
     uses = tuple(use for use in state.uses if use.starts_ms <= now_ms or use.id in admitted)
     if uses != state.uses:
@@ -164,7 +167,7 @@ def is_late(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
 
 
 def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
-    """Until when cancelling returns the visit to its pass; 0 if it never does. See `is_late`."""
+    """Return until when cancelling gives the visit back to its pass, or 0 if it never does."""
     purchase_terms = (
         ()
         if registration.payment is UNSET or registration.payment.promised is UNSET
@@ -177,7 +180,7 @@ def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
 
 
 def has_visit(registration: Registration) -> bool:
-    """Whether a registration uses up its visit: it is active, was transferred, or was cancelled late."""
+    """Whether a pass visit stays used: its registration is active, transferred or was cancelled late."""
     if registration.visit is UNSET or registration.status in ACTIVE:
         return True
     return registration.visit.spent is True or any(ticket.passed_on is True for ticket in registration.seats)

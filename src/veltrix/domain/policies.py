@@ -35,7 +35,7 @@ class SalesChannel(StrEnum):
     PASS = auto()
     """The holder of a pass books a visit."""
     REBOOKING = auto()
-    """An order moves here from another date. Its series has checked the organizer's policy for changes."""
+    """An order is moved from another date of its series, after the rebooking policy was checked."""
 
 
 class Policy(StrEnum):
@@ -44,7 +44,7 @@ class Policy(StrEnum):
     OPEN_SALE = auto()
     """The organizer has not stopped the sale."""
     TICKET_LIMITS = auto()
-    """The most tickets for an order, and for a person."""
+    """The maximum number of tickets per order and per person applies."""
     EVENT_WINDOW = auto()
     """The event's sales period is running."""
     CATEGORY_WINDOW = auto()
@@ -64,7 +64,7 @@ class Policy(StrEnum):
     PAST_PERIOD = auto()
     """The ticket's last day or its slot is not over."""
     LATE_JOINER_PRICE = auto()
-    """The price is for the days that remain when the ticket gains its place."""
+    """The price is prorated to the days that remain when the ticket gets its seat."""
 
 
 _CONDITIONS_OF_SALE: Final = frozenset(
@@ -106,16 +106,17 @@ def is_in_window(ticket_type: TicketType, now_ms: int, channel: SalesChannel) ->
 
 
 def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_day: bool = False) -> int:
-    """Return until when a ticket of this kind (`Ticket.kind`) is offered, given its slot or days.
+    """Return until when a ticket is offered, given its time slot or days.
 
-    With `all_day`, a slot counts as its whole day.
+    `kind` is a ticket type key, optionally combined with a slot key (`Ticket.kind`). With `all_day`, a slot
+    counts as its whole day.
     """
-    key, slot_key = split_seat_kind(kind)
+    ticket_type_key, slot_key = split_seat_kind(kind)
     slot = find_slot(spec, slot_key)
     if slot and (slot.is_closed or not all_day):
         return slot_offered_until_ms(slot, channel)
     slot_day = spec.day(slot.row.day) if slot else None
-    days = [slot_day] if slot_day else ticket_type_days(spec, spec.ticket_type(key))
+    days = [slot_day] if slot_day else ticket_type_days(spec, spec.ticket_type(ticket_type_key))
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
         return UNLIMITED_MS  # staff may issue tickets valid only for a separate check-in list
     ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]

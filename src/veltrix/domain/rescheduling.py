@@ -47,8 +47,8 @@ def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int
     Nothing is shifted if the new period contains the old period. Raises `ValueError` or `OverflowError` if a
     resulting time cannot be expressed.
     """
-    is_longer = starts_local <= spec.starts_local and spec.ends_local <= ends_local
-    shift = timedelta() if is_longer else time_between(spec.starts_local, starts_local)
+    is_extension = starts_local <= spec.starts_local and spec.ends_local <= ends_local
+    shift = timedelta() if is_extension else time_between(spec.starts_local, starts_local)
     after = replace(spec, starts_local=starts_local, ends_local=ends_local).with_days(
         Day(day.key, *shifted_times(day, shift, spec.time_zone), day.cancelled, refund=day.refund)
         for day in spec.days
@@ -62,21 +62,21 @@ def _shifted_item(
 ) -> ProgrammeItem:
     """Shift a programme item, keeping its day if it starts on that date or in the following night."""
     starts = datetime.fromisoformat(existing_time(item_start(before, item) + shift, after.time_zone))
-    moved = replace(item, time=f"{starts:%H:%M}")
+    shifted = replace(item, time=f"{starts:%H:%M}")
     period = item_period(after, item)
     # By default, a time at night falls on the calendar date after the item's day.
-    default_next_date = is_night(moved.time, period.starts_local)
-    later_days = (starts.date() - item_date(after, item)).days
-    if not period.key and later_days != default_next_date:
-        moved, later_days = replace(moved, day=item.day + later_days), 0
-    if later_days not in (0, 1) or moved.day < 1:
+    default_day_offset = is_night(shifted.time, period.starts_local)
+    day_offset = (starts.date() - item_date(after, item)).days
+    if not period.key and day_offset != default_day_offset:
+        shifted, day_offset = replace(shifted, day=item.day + day_offset), 0
+    if day_offset not in (0, 1) or shifted.day < 1:
         raise ValueError("the item would be on a date that its day does not have")
-    if row := item.slots:
-        shift_days = (item_date(after, moved) - item_date(before, item)).days
+    if slot_row := item.slots:
+        shift_days = (item_date(after, shifted) - item_date(before, item)).days
         # Weekdays are numbered from 1 to 7.
-        weekdays = sorted((weekday - 1 + shift_days) % 7 + 1 for weekday in row.weekdays)
-        moved = replace(moved, slots=replace(row, weekdays=tuple(weekdays)))
-    return replace(moved, next_date=None if later_days == default_next_date else bool(later_days))
+        weekdays = sorted((weekday - 1 + shift_days) % 7 + 1 for weekday in slot_row.weekdays)
+        shifted = replace(shifted, slots=replace(slot_row, weekdays=tuple(weekdays)))
+    return replace(shifted, next_date=None if day_offset == default_day_offset else bool(day_offset))
 
 
 def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> EventSpec:
@@ -93,24 +93,24 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
     def deadline_ms(at_ms: int) -> int:
         return shifted_ms(at_ms) if shifted_ms(at_ms) > now_ms else min(at_ms, spec.starts_ms())
 
-    def sale(window: Window) -> Window:
+    def shift_sale_window(window: Window) -> Window:
         opens_ms, closes_ms = window.opens_ms, window.closes_ms
         return Window(
             shifted_ms(opens_ms) if opens_ms and opens_ms > now_ms else opens_ms,
             closes_ms and deadline_ms(closes_ms),
         )
 
-    def admission(window: Window) -> Window:
+    def shift_check_in_window(window: Window) -> Window:
         return Window(*(at_ms and shifted_ms(at_ms) for at_ms in (window.opens_ms, window.closes_ms)))
 
-    def ticket_type(ticket_type: TicketType) -> TicketType:
+    def shift_ticket_type(ticket_type: TicketType) -> TicketType:
         if ticket_type.window is None or ticket_type.withdrawn:
             return ticket_type
         has_closed = (ticket_type.window.closes_ms or limits.CLOCK_MAX_MS) <= now_ms
         # A ticket type that another type follows (`after`) is a price step, such as an early-bird price.
         if has_closed and any(later.after == ticket_type.key for later in spec.categories):
             return ticket_type
-        return replace(ticket_type, window=sale(ticket_type.window))
+        return replace(ticket_type, window=shift_sale_window(ticket_type.window))
 
     if not shift:
         return spec
@@ -120,10 +120,12 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
     return replace(
         spec,
         draw=draw,
-        windows=tuple(map(sale, spec.windows)),
-        categories=tuple(map(ticket_type, spec.categories)),
+        windows=tuple(map(shift_sale_window, spec.windows)),
+        categories=tuple(map(shift_ticket_type, spec.categories)),
         check_in_lists=tuple(
-            replace(check_in_list, window=check_in_list.window and admission(check_in_list.window))
+            replace(
+                check_in_list, window=check_in_list.window and shift_check_in_window(check_in_list.window)
+            )
             for check_in_list in spec.check_in_lists
         ),
     )
@@ -134,16 +136,16 @@ def with_following_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
     if spec.programme != before.programme:
         return spec
     shifts = {}
-    for key in {row.day for row in spec.slot_rows}:
-        old, new = before.day(key) or before, spec.day(key) or spec
+    for day_key in {row.day for row in spec.slot_rows}:
+        old, new = before.day(day_key) or before, spec.day(day_key) or spec
         shift = time_between(old.starts_local, new.starts_local)
         keeps_duration = shift == time_between(old.ends_local, new.ends_local)
-        if keeps_duration and _slots_outside(spec, key) - _slots_outside(before, key):
-            shifts[key or ""] = shift
+        if keeps_duration and _slots_outside(spec, day_key) - _slots_outside(before, day_key):
+            shifts[day_key or ""] = shift
     try:
         programme = tuple(
-            _shifted_item(before, spec, item, shifts[key])
-            if (key := item_period(spec, item).key) in shifts
+            _shifted_item(before, spec, item, shifts[day_key])
+            if (day_key := item_period(spec, item).key) in shifts
             else item
             for item in spec.programme
         )
@@ -152,11 +154,11 @@ def with_following_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
     return replace(spec, programme=programme)
 
 
-def _slots_outside(spec: EventSpec, key: str | None) -> set[str]:
-    period = spec.on_day(day) if (day := spec.day(key)) else spec
+def _slots_outside(spec: EventSpec, day_key: str | None) -> set[str]:
+    period = spec.on_day(day) if (day := spec.day(day_key)) else spec
     return {
         slot.key
-        for slot in outer_slots(spec, key)
+        for slot in outer_slots(spec, day_key)
         if slot.starts_ms < period.starts_ms() or slot.ends_ms > period.ends_ms()
     }
 
@@ -166,19 +168,21 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
 
     Used tickets become valid again if the organizer chose that, and a bank transfer's deadline is recomputed.
     """
-    spec, moves, after = event.spec, event.moves, copy(order)
+    spec, rescheduling, after = event.spec, event.moves, copy(order)
     after.seats = tuple(
         replace(ticket, checked_in_ms=None, visits=UNSET)
-        if ticket.checked_in_ms is not None and ticket.checked_in_ms < moves.revalidated_ms
+        if ticket.checked_in_ms is not None and ticket.checked_in_ms < rescheduling.revalidated_ms
         else ticket
         for ticket in order.seats
     )
     terms = spec.payment.transfer if spec.payment else None
-    if terms and order.changed_ms <= moves.rescheduled_ms and _has_usual_transfer_deadline(order):
-        usual_ms = max(
+    if terms and order.changed_ms <= rescheduling.rescheduled_ms and _has_usual_transfer_deadline(order):
+        regular_deadline_ms = max(
             order.hold_deadline_ms or 0, order.decided_ms + terms.days * limits.PAYMENT_DAY_S * 1000
         )
-        after.hold_deadline_ms = min(transfer_due_ms(spec, moves.rescheduled_ms, usual_ms), spec.ends_ms())
+        after.hold_deadline_ms = min(
+            transfer_due_ms(spec, rescheduling.rescheduled_ms, regular_deadline_ms), spec.ends_ms()
+        )
     return after
 
 

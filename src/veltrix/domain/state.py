@@ -135,6 +135,7 @@ class EventState:
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
     lapses: Lapses = field(init=False, compare=False, repr=False)
+    """Tracks when tickets become unusable because their days or time slot are over or cancelled."""
 
     def __post_init__(self) -> None:
         self.lapses = Lapses(self.event.spec)
@@ -184,7 +185,7 @@ class EventState:
     def need_of(self, kinds: tuple[str, ...]) -> Need:
         """Return the seats of each pool that tickets of these kinds (`Ticket.kind`) need.
 
-        The result is cached, because most parties in a rush are alike.
+        The result is cached, because most orders in a sales rush ask for the same tickets.
         """
         need = self._needs.get(kinds)
         if need is None:

@@ -164,7 +164,9 @@ class Statement:
 
     @property
     def returnable_minor(self) -> int:
-        """The amount owed after a full refund for a cancelled event; 0 if it is all owed already."""
+        """The amount that a full refund for a cancelled event would pay out; 0 if all of it is already
+        owed.
+        """
         returnable_minor = self.paid_minor - self.sending_minor - self.fee_minor
         return returnable_minor if returnable_minor > self.owed_minor else 0
 
@@ -190,7 +192,7 @@ _Selection = Callable[[Account, Pot, str, str, str], bool]
 
 def statement_of(event: Event, registration: Registration) -> Statement:
     """All money of a registration, as the organizer sees it."""
-    return _statement([(event, registration)], None)
+    return _statement([(event, registration)], belongs=None)
 
 
 def without_test_money(event: Event, registration: Registration, statement: Statement) -> Statement:
@@ -204,7 +206,7 @@ def without_test_money(event: Event, registration: Registration, statement: Stat
 
 def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
     """Return the combined statement of several registrations in one currency."""
-    return _statement(registrations, None)
+    return _statement(registrations, belongs=None)
 
 
 def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
@@ -279,7 +281,16 @@ def payable_minor(registration: Registration) -> int:
 
 def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Selection | None) -> Statement:
     """Build a statement of the charges and funds that `belongs` selects, or of all if it is None."""
-    statement = Statement("", 0, 0, 0, 0, [], [], [])
+    statement = Statement(
+        currency="",
+        total_minor=0,
+        fee_minor=0,
+        due_minor=0,
+        promised_minor=0,
+        payments=[],
+        refunds=[],
+        arrivals=[],
+    )
     for event, registration in registrations:
         if registration.seats:
             statement.currency = statement.currency or registration.seats[0].currency
@@ -348,9 +359,11 @@ def _add_payments(
     statement: Statement, account: Account, lines: Iterable[PaymentLine], belongs: _Selection | None
 ) -> None:
     received = Counter[str]()
-    sent = (part for refund in account.refunds if refund.status is RefundStatus.SENT for part in refund.parts)
-    offset = (part for dispute in account.disputes for part in dispute.parts)
-    for funds in (*account.funds, *sent, *offset):
+    refunded_parts = (
+        part for refund in account.refunds if refund.status is RefundStatus.SENT for part in refund.parts
+    )
+    chargeback_parts = (part for dispute in account.disputes for part in dispute.parts)
+    for funds in (*account.funds, *refunded_parts, *chargeback_parts):
         received[funds.payment] += funds.amount_minor
     for line in lines:
         payment, payer = line.payment, line.payment.payer
@@ -461,21 +474,21 @@ def if_changed(event: Event, registration: Registration, change: Callable[[Ticke
 def if_moved(
     event: Event,
     registration: Registration,
-    seat: Ticket,
+    item: Ticket,
     target: TicketType,
     now_ms: int,
     *,
     as_checkout: bool = True,
 ) -> Registration:
-    """Return the registration as it would be if the organizer changed the ticket `seat` to type `target`.
+    """Return the registration as it would be if the organizer changed a ticket or add-on to type `target`.
 
-    `as_checkout` says whether `Fix.ONE_ADMISSION` applies.
+    With `as_checkout`, the order's quantity discount is recomputed, as rules version 13 and later do.
     """
     registration = _with_day_refunds(event, registration)
     tickets = {other.number: other for other in registration.seats}
-    seat = tickets[seat.part_of or seat.number]
-    ticket = registration.group_of(tickets[seat.addon.ticket])[0] if seat.addon else seat
-    moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
+    item = tickets[item.part_of or item.number]
+    ticket = registration.group_of(tickets[item.addon.ticket])[0] if item.addon else item
+    moved = repriced(event, registration, item, target, ticket_code_at(event.spec, ticket, now_ms))
     after = _draft(event, registration)
     after.seats = tickets_with(after, moved)
     if as_checkout:
@@ -498,7 +511,7 @@ def if_withdrawn(
 def if_rebooked(event: Event, registration: Registration) -> Handover:
     """Return the prices and payments that a rebooking would move to another occurrence."""
     numbers = [ticket.number for ticket in registration.active_tickets()]
-    return hand_over_tickets(event, _draft(event, registration), "", numbers)
+    return hand_over_tickets(event, _draft(event, registration), to="", numbers=numbers)
 
 
 def _with_day_refunds(event: Event, registration: Registration) -> Registration:

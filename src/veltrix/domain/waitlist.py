@@ -74,18 +74,18 @@ class WaitingLine:
         """Add many parties with the same need, given as (arrival, registration)."""
         self.parties += len(arrivals)
         self._needs.update({registration: need for _, registration in arrivals})
-        line = self._by_need.setdefault(need, [])
-        line += arrivals
-        line.sort()
+        queue = self._by_need.setdefault(need, [])
+        queue += arrivals
+        queue.sort()
         for pool, _ in need:
             self._per_pool[pool] = self._per_pool.get(pool, 0) + len(arrivals)
 
     def remove(self, registration: str, arrival: int) -> None:
         need = self._needs.pop(registration)
         self.parties -= 1
-        line = self._by_need[need]
-        del line[bisect_left(line, (arrival, registration))]
-        if not line:
+        queue = self._by_need[need]
+        del queue[bisect_left(queue, (arrival, registration))]
+        if not queue:
             del self._by_need[need]
         for pool, _ in need:
             self._per_pool[pool] -= 1
@@ -99,5 +99,8 @@ class WaitingLine:
         return any(self._per_pool.get(pool, 0) > 0 for pool, _ in need)
 
     def lines(self) -> Iterator[tuple[Need, list[tuple[int, str]]]]:
-        """Each need with its list of (arrival, registration). Do not change the lists."""
+        """Return each need with its sorted queue of (arrival, key) pairs.
+
+        Callers must not modify the queues.
+        """
         return iter(self._by_need.items())

@@ -2,7 +2,10 @@
 
 A party is the tickets of one registration. Its `Need` is the number of seats that it takes from each pool (a
 capacity shared by ticket types). A pool is "short" for a party if it has fewer free seats than the party
-needs. The module also computes holds, the time for which seats stay reserved pending payment.
+needs. Parties with the same need form a queue of (arrival number, waitlist key) pairs, and `heads` maps each
+need to the first pair of its queue.
+
+The module also computes holds, the time for which seats stay reserved pending payment.
 """
 
 from __future__ import annotations
@@ -33,7 +36,7 @@ from veltrix.domain.state import EventState
 from veltrix.domain.waitlist import Need, split_key
 
 _Readmit = Callable[[Registration], object]
-"""Prices the new version of a party before it is seated. Rules that do so also seat its add-ons with it."""
+"""A callback that reprices a party before its promotion. If given, add-ons are promoted with the party."""
 
 
 def can_seat(event: EventState, need: Need) -> bool:
@@ -48,8 +51,8 @@ def wins_seats(event: EventState, need: Need, arrival: int) -> bool:
     """
     pools = {pool for pool, _ in need}
     return _fits(event, need) and not any(
-        line[0][0] < arrival and _fits(event, other) and any(pool in pools for pool, _ in other)
-        for other, line in event.waiting.lines()
+        queue[0][0] < arrival and _fits(event, other_need) and any(pool in pools for pool, _ in other_need)
+        for other_need, queue in event.waiting.lines()
     )
 
 
@@ -64,7 +67,7 @@ def _fits(event: EventState, need: Need) -> bool:
 
 def could_ever_fit(event: EventState, need: Need) -> bool:
     """Whether the party would fit into the empty event."""
-    for pool, count in need:  # noqa: SIM110 - `all` is slower, and every order asks once an event is full
+    for pool, count in need:  # noqa: SIM110 - `all` is slower, and this is a hot path once an event is full
         if event.pools[pool].capacity < count:
             return False
     return True
@@ -107,14 +110,15 @@ def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = N
         free = event.free_seats()
     strict, pools = _is_strict(event), {pool for pool, _ in need}
     if event.has_slots and event.settled:  # any party that fits is waiting for a slot that has begun
-        return strict and any(_is_short(other, pools, free) for other, _ in event.waiting.lines())
-    heads = {other: line[0] for other, line in event.waiting.lines()}
-    competing = [other for other in heads if any(pool in pools for pool, _ in other)]
-    if strict and any(_is_short(other, pools, free) for other in competing):
+        return strict and any(_is_short(other_need, pools, free) for other_need, _ in event.waiting.lines())
+    heads = {other_need: queue[0] for other_need, queue in event.waiting.lines()}
+    competing = [other_need for other_need in heads if any(pool in pools for pool, _ in other_need)]
+    if strict and any(_is_short(other_need, pools, free) for other_need in competing):
         return True
     return any(
-        has_room(free, other) and not (strict and _parties_ahead(heads, other, heads[other][0], free))
-        for other in competing
+        has_room(free, other_need)
+        and not (strict and _parties_ahead(heads, other_need, heads[other_need][0], free))
+        for other_need in competing
     )
 
 
@@ -182,8 +186,9 @@ def first_hold_s(event: EventState, registration: Registration, *, promoted: boo
 
 
 def _is_arranged(registration: Registration) -> bool:
-    """Whether the order was placed with a payment arrangement, so that later additions cannot make it
-    expire.
+    """Whether the order has a payment arrangement, such as "pay later", which exempts it from holds.
+
+    Only the first ticket is checked, so that tickets added later cannot make the order expire.
     """
     return bool(registration.seats) and registration.seats[0].arranged is not UNSET
 
@@ -231,33 +236,33 @@ def promotions(
         return []
     keeps_order = not offering and _is_strict(event)
     free = event.free_seats()
-    lines = {need: iter(line) for need, line in event.waiting.lines()}
-    heads = {need: next(line) for need, line in lines.items()}
+    queues = {need: iter(queue) for need, queue in event.waiting.lines()}
+    heads = {need: next(queue) for need, queue in queues.items()}
     facts: list[Fact] = []
-    latest: dict[str, Registration] = {}
+    updated_orders: dict[str, Registration] = {}
     while len(facts) < most:
         fitting = [need for need in fitting if need in heads and has_room(free, need)]
-        offered = [
+        candidates = [
             (heads[need], need)
             for need in fitting
             if not (keeps_order and _parties_ahead(heads, need, heads[need][0], free))
         ]
-        if not offered:
+        if not candidates:
             break
-        (arrival, chosen), need = min(offered)
-        registration_id, addon = split_key(chosen)
-        waiting = latest.get(registration_id) or event.registrations[registration_id]
+        (arrival, chosen_key), need = min(candidates)
+        registration_id, addon = split_key(chosen_key)
+        waiting = updated_orders.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
         if tickets_on_cancelled_days(event.event.spec, waiting):
             fitting.remove(need)  # skip this group until a background job cancels these tickets
             continue
         skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
-        following = next(lines[need], None)
-        if following is None:
+        next_head = next(queues[need], None)
+        if next_head is None:
             del heads[need]
         else:
-            heads[need] = following
+            heads[need] = next_head
         if addon is None:
             kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
             if readmit:
@@ -266,7 +271,7 @@ def promotions(
             give_seats(event, after, now_ms)
         else:
             kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
-            latest[registration_id] = after
+            updated_orders[registration_id] = after
         facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
         if addon is None and after.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
@@ -284,7 +289,12 @@ def _with_free_addons(
     for ticket in party.seats:
         if ticket.active and ticket.addon and not ticket.has_place and ticket.addon.arrival == party.arrival:
             need = event.need_of((ticket.kind,))
-            claimed = {pool for other, head in heads.items() if head[0] < party.arrival for pool, _ in other}
+            claimed = {
+                pool
+                for other_need, head in heads.items()
+                if head[0] < party.arrival
+                for pool, _ in other_need
+            }
             if has_room(free, need) and claimed.isdisjoint(dict(need)) and not (draw and draw.reserves(need)):
                 take_seats(free, need)
                 yield replace(ticket, addon=replace(ticket.addon, status=AddOnStatus.GIVEN))
@@ -372,7 +382,9 @@ def _parties_ahead(
     """Return the earlier parties, among the first of each need, for which a pool in `need` is short."""
     pools = {pool for pool, _ in need}
     return [
-        (*head, other) for other, head in heads.items() if head[0] < arrival and _is_short(other, pools, free)
+        (*head, other_need)
+        for other_need, head in heads.items()
+        if head[0] < arrival and _is_short(other_need, pools, free)
     ]
 
 

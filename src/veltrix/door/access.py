@@ -286,9 +286,14 @@ class DoorAccess:
         dates = await self.dates_of(event.organizer, series)
         if not all(key.sees(date.event) for date in dates):
             raise Problem("unknown_event")
-        later_ms = instant_ms(dates[-1].starts, event.spec.time_zone) - event.spec.starts_ms() if dates else 0
+        last_date_offset_ms = (
+            instant_ms(dates[-1].starts, event.spec.time_zone) - event.spec.starts_ms() if dates else 0
+        )
         until_ms = _validated_expiry_ms(
-            body, cached_event, now_ms, extended_to_last_slot(event.spec).ends_ms() + max(later_ms, 0)
+            body,
+            cached_event,
+            now_ms,
+            extended_to_last_slot(event.spec).ends_ms() + max(last_date_offset_ms, 0),
         )
         existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
@@ -403,9 +408,9 @@ class DoorAccess:
         ]
 
     async def keep_links(self, event: Event, ends_ms: int) -> None:
-        """Extend the retention of the event's links to cover a new end.
+        """Keep the records of the event's links stored long enough for the event's new end, `ends_ms`.
 
-        Harmless if the event does not move.
+        Retention is never shortened, so the call is harmless if the event is then not rescheduled.
         """
         for link in await self.following_links(event):
             link.value.follows_event = True
@@ -588,7 +593,7 @@ def _hashed_id(prefix: str, secret: str) -> str:
     return prefix + hashlib.sha256(secret.encode()).hexdigest()[:32]
 
 
-def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: int, last_ms: int) -> int:
+def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: int, event_end_ms: int) -> int:
     """Validate a new link's body and return when the link expires. Raises `Problem`."""
     faults: list[FieldFault] = []
     list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.all_check_in_lists()]
@@ -596,12 +601,12 @@ def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: in
         if key not in list_keys:
             expected = ", ".join(list_keys) or "none, because this event has no lists"
             faults.append(FieldFault(f"/lists/{index}", "wrong_value", {"expected": expected}))
-    ends_ms = max(last_ms, now_ms) + _AFTER_EVENT_MS
-    until_ms = ends_ms if body.expires_at is None else parse_instant(body.expires_at)
+    default_expiry_ms = max(event_end_ms, now_ms) + _AFTER_EVENT_MS
+    until_ms = default_expiry_ms if body.expires_at is None else parse_instant(body.expires_at)
     if until_ms is None:
         faults.append(FieldFault("/expires_at", "no_time"))
-    elif not now_ms < until_ms <= ends_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS:
-        latest = format_timestamp(ends_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS)
+    elif not now_ms < until_ms <= default_expiry_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS:
+        latest = format_timestamp(default_expiry_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS)
         faults.append(
             FieldFault("/expires_at", "out_of_range", {"expected": f"{format_timestamp(now_ms)} to {latest}"})
         )

@@ -140,9 +140,9 @@ class DoorPaymentOperations:
         # The fingerprint omits `offline`, because a phone that lost its network retries the same payment with
         # that flag set.
         content = fingerprint_content((_ROUTE, registration.id, str(amount_minor)), body.terminal or None)
-        settled = await commands.submit("scan", payment, content)
-        updated = registration_after(settled) or registration
-        return json_response(_payment_out(event, updated), headers=[REPLAYED] if settled.replayed else [])
+        decided = await commands.submit("scan", payment, content)
+        updated = registration_after(decided) or registration
+        return json_response(_payment_out(event, updated), headers=[REPLAYED] if decided.replayed else [])
 
     async def _may_reverse(self, key: ApiKey, event: Event, registration: Registration) -> bool:
         """Whether the caller may reverse the last payment. Reversing another device's needs refund rights."""
@@ -155,7 +155,7 @@ class DoorPaymentOperations:
             if numbered and decision.subject == registration.id
             if any(row.kind is EntryKind.PAYMENT for row in numbered.fact.entries)
         ]
-        return not cashiers or cashiers[-1] in (key.id, None)  # earlier rules record no device
+        return not cashiers or cashiers[-1] in (key.id, None)  # rules before version 12 store no device
 
     async def _record_for_booking(
         self, commands: DoorCommands, registration: Registration, body: DoorPaymentIn
@@ -199,9 +199,11 @@ def _is_amount_allowed(event: Event, registration: Registration, body: DoorPayme
     """Whether this amount can be accepted now or, with `undo`, reversed."""
     statement = statement_of(event, registration)
     if body.undo:
-        last = statement.reversible
+        last_payment = statement.reversible
         return (
-            last is not None and last.payment.source is body.source and last.held_minor >= body.amount_minor
+            last_payment is not None
+            and last_payment.payment.source is body.source
+            and last_payment.held_minor >= body.amount_minor
         )
     is_offered = body.source in offered_sources(event.spec) and registration.payment is not UNSET
     return is_offered and statement.due_minor >= body.amount_minor

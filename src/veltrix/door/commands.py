@@ -88,9 +88,7 @@ class DoorCommands:
         return command_id((event.organizer, self.route, event.id, step, self.scan_id))
 
     async def device(self) -> str | UnsetType:
-        """Return the caller's id to record as the cashier, or `UNSET` if the rules version cannot store
-        it.
-        """
+        """Return the caller's id to record as the cashier, or `UNSET` before rules version 12."""
         is_recorded = await self.submitter.gateway.has_rules(self.cached_event.partition, Since.BOX_OFFICE)
         return self.request.organizer_key.id if is_recorded else UNSET
 
@@ -144,7 +142,9 @@ class DoorCommands:
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
         type_keys = tuple(ticket.category for ticket in tickets)
-        order = Register(person_hash, box, type_keys, spec.form.version, None, Source.ORGANIZER)
+        order = Register(
+            person_hash, box, type_keys, spec.form.version, access_code=None, source=Source.ORGANIZER
+        )
         addons = [(index, addon) for index, ticket in enumerate(tickets) for addon in ticket.addons]
         order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
         slots = (*(ticket.slot for ticket in tickets), *(addon.slot for _, addon in addons))
@@ -188,7 +188,7 @@ class DoorCommands:
         for index, ticket in enumerate(registration.seats):
             if ticket.checked_in_ms is not None:
                 with ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_SEAT):
-                    await self.check_in(registration, index, None, undo=True)
+                    await self.check_in(registration, index, list_key=None, undo=True)
         await self.submit("cancel", Cancel(registration.id))
 
     async def check_in(

@@ -201,9 +201,7 @@ def _preview_cancellation(
 
 
 def _refundable(registration: Registration, numbers: tuple[int, ...]) -> Counter[MoneySource]:
-    """Return the amounts paid at the door for these tickets, by payment method and excluding retained
-    fees.
-    """
+    """Return the refundable door payments for these tickets by payment method, excluding retained fees."""
     books, amounts = bookkeeper_of(registration), Counter[MoneySource]()
     for position in books.refundable():
         source = books.payments[position.payment].source

@@ -40,19 +40,21 @@ class DoorRights:
         covered too, because their buyers come for refunds.
         """
         type_keys = [ticket.category for ticket in items]
-        rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]
-        slot_days = {row.day for row in rows}
+        slot_rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]
+        slot_days = {row.day for row in slot_rows}
         has_entry_time = bool(items[0].slot)
 
-        def is_on(key: str) -> bool:
-            if spec.day(key):
-                return key in slot_days or (not has_entry_time and spec.day_admits(key, type_keys))
-            if rows and any(row.key == key for row in spec.slot_rows):  # rows can share a type
-                return any(row.key == key for row in rows)
-            check_in_list = spec.check_in_list(key)
+        def list_covers_ticket(list_key: str) -> bool:
+            if spec.day(list_key):
+                return list_key in slot_days or (not has_entry_time and spec.day_admits(list_key, type_keys))
+            if slot_rows and any(
+                row.key == list_key for row in spec.slot_rows
+            ):  # the ticket type is ambiguous
+                return any(row.key == list_key for row in slot_rows)
+            check_in_list = spec.check_in_list(list_key)
             return check_in_list is not None and check_in_list.admits(type_keys)
 
-        return not self.lists or any(map(is_on, self.lists))
+        return not self.lists or any(map(list_covers_ticket, self.lists))
 
 
 def with_addons(registration: Registration, ticket: Ticket) -> list[Ticket]:

@@ -154,10 +154,13 @@ class DoorSaleOperations:
         if faults := list(check_line("/scan_id", body.scan_id)):
             raise invalid_body(*faults)
         registration = await self._find(cached_event, sale)
-        held_minor = statement_of(cached_event.event, registration).paid_minor
-        paid_minor = held_minor if body.paid_minor is None else body.paid_minor
-        # The rules refuse to reverse more than is held, and recognize a retry.
-        if paid_minor < held_minor or not (await self._rights(request, cached_event, registration)).may_undo:
+        balance_minor = statement_of(cached_event.event, registration).paid_minor
+        paid_minor = balance_minor if body.paid_minor is None else body.paid_minor
+        # A larger amount is left to the domain rules, which refuse it unless the request is a retry.
+        if (
+            paid_minor < balance_minor
+            or not (await self._rights(request, cached_event, registration)).may_undo
+        ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         content = sale, body.paid_minor
         commands = DoorCommands(
@@ -176,10 +179,12 @@ class DoorSaleOperations:
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         requested = with_whole_groups(event.spec, body.seats)
-        steps = ticket_types_across_steps(
+        type_keys = ticket_types_across_steps(
             event.spec, [ticket.category for ticket in requested], self._clock.now_ms(), free
         )
-        tickets = [replace(ticket, category=step) for ticket, step in zip(requested, steps, strict=True)]
+        tickets = [
+            replace(ticket, category=type_key) for ticket, type_key in zip(requested, type_keys, strict=True)
+        ]
         rights = await self._access.rights(commands.request.organizer_key)
         rights.require_sale(event.spec, tickets)
         order = await commands.new_order(tickets, body.name, body.email)
@@ -243,19 +248,19 @@ class DoorSaleOperations:
         self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
     ) -> DoorSaleOut:
         statement = statement_of(cached_event.event, registration)
-        rights, payment = await self._rights(request, cached_event, registration), statement.reversible
-        if payment and payment.payment.source not in DOOR_SOURCES:
-            payment = None
+        rights, last_line = await self._rights(request, cached_event, registration), statement.reversible
+        if last_line and last_line.payment.source not in DOOR_SOURCES:
+            last_line = None
         tickets = [ticket for ticket in (await self._tickets.tickets_of([registration]))[0] if ticket.code]
         codes = [self._signer.ticket(cached_event.event.id, ticket.seat, ticket.holder) for ticket in tickets]
-        paid_minor = payment.held_minor if payment else 0
+        paid_minor = last_line.held_minor if last_line else 0
         return DoorSaleOut(
             registration.id,
             registration.status,
             statement.currency,
             statement.due_minor,
             paid_minor=paid_minor,
-            paid_by=payment.payment.source if payment else None,
+            paid_by=last_line.payment.source if last_line else None,
             can_undo=rights.may_undo and registration.status in SEATED and paid_minor == statement.paid_minor,
             other_spots=any(ticket.wished_spot for ticket in registration.seats),
             tickets=tickets,

@@ -50,19 +50,19 @@ class DoorSummaryOperations:
         addons = {
             ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is not None
         }
-        sees_all, ticket_numbers = has_scope(key, Scope.READ), set[int]()
+        sees_all_devices, ticket_numbers = has_scope(key, Scope.READ), set[int]()
         movements: _Movements = []
-        async for stored in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
-            row = stored.row
+        async for journal_row in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
+            row = journal_row.row
             if isinstance(row, Charge):
                 if row.category not in addons:
                     ticket_numbers.add(row.seat)
             elif (
                 row.kind in CASH_SIGNS
                 and row.source in DOOR_SOURCES
-                and (sees_all or stored.device == key.id)
+                and (sees_all_devices or journal_row.device == key.id)
             ):
-                movements.append((stored, row))
+                movements.append((journal_row, row))
         totals = list(_totals(movements, ticket_numbers))
         return DoorSummaryOut(totals, _last_sales(movements), await self._reserved(event))
 
@@ -78,13 +78,15 @@ class DoorSummaryOperations:
 
 def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTotal]:
     groups = defaultdict[tuple[str, ...], _Movements](list)
-    for stored, entry in movements:
-        groups[stored.device, entry.day, stored.currency, entry.source, entry.kind].append((stored, entry))
+    for journal_row, entry in movements:
+        groups[journal_row.device, entry.day, journal_row.currency, entry.source, entry.kind].append(
+            (journal_row, entry)
+        )
     for group in groups.values():
-        first, entries = group[0][0], [entry for _, entry in group]
+        first_row, entries = group[0][0], [entry for _, entry in group]
         day, source, kind = entries[0].day, entries[0].source, entries[0].kind
         yield DoorTotal(
-            *(first.device, day, first.currency, source, kind, format_timestamp(first.at_ms)),
+            *(first_row.device, day, first_row.currency, source, kind, format_timestamp(first_row.at_ms)),
             orders=len({entry.order for entry in entries}),
             tickets=len(ticket_numbers & {entry.to_seat or entry.from_seat for entry in entries}),
             amount_minor=CASH_SIGNS[kind] * sum(entry.amount_minor for entry in entries),
@@ -93,9 +95,11 @@ def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTot
 
 def _last_sales(movements: _Movements) -> list[DoorReceipt]:
     sales: dict[str, DoorReceipt] = {}
-    for stored, entry in movements:
-        receipt = DoorReceipt(stored.registration, format_timestamp(stored.at_ms), stored.currency)
-        sales.setdefault(stored.registration, receipt).amount_minor += (
+    for journal_row, entry in movements:
+        receipt = DoorReceipt(
+            journal_row.registration, format_timestamp(journal_row.at_ms), journal_row.currency
+        )
+        sales.setdefault(journal_row.registration, receipt).amount_minor += (
             CASH_SIGNS[entry.kind] * entry.amount_minor
         )
     return [sale for sale in reversed(sales.values()) if sale.amount_minor > 0][: limits.DOOR_SALES_SHOWN]

@@ -100,6 +100,7 @@ class DoorTicketCache(RecentFactsCache):
         self._reader = reader
         self.last_polled_s = 0.0
         self.last_erasure_seq = 0
+        # By registration id: (fact sequence number, registration), and (registration version, tickets).
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
         self._built: dict[str, tuple[int, list[DoorTicket]]] = {}
 
@@ -183,7 +184,9 @@ class DoorListOperations:
         cache = self._cache_for(event)
         await cache.initialize()
         arrival, seq = _parse_cursor(parse_cursor(query, "door", event, str), cache.last)
-        door_list = DoorList(event, door_key(self._signer, event).hex(), False, None, [])
+        door_list = DoorList(
+            event, door_key(self._signer, event).hex(), complete=False, next_cursor=None, tickets=[]
+        )
         # After an erasure, a response without a cursor makes the device discard its tickets and start again.
         if seq < cache.last_erasure_seq:
             return door_list
@@ -239,8 +242,11 @@ class DoorListOperations:
 
 
 def _parse_cursor(text: str | None, last_seq: int) -> tuple[int | None, int]:
-    """Parse a cursor into the arrival number after which the next page begins (None once all pages were read)
-    and the sequence number of the last fact that the device has. Raises `Problem` bad_cursor."""
+    """Parse a cursor of the form `<arrival>.<seq>`. Raises `Problem` bad_cursor.
+
+    The next page begins after the registration at log position `arrival`: -1 for the first page, None once
+    all pages were read. `seq` is the sequence number of the last fact that the device has.
+    """
     if text is None:
         return -1, last_seq
     arrival, _, seq = text.partition(".")

@@ -1,4 +1,8 @@
-"""Sells tickets at the door and checks them in: POST /v1/events/{event}/walk-ins."""
+"""Sells tickets at the door and checks them in: POST /v1/events/{event}/walk-ins.
+
+`category` is a ticket type. `steps` gives each ticket's price step, such as early bird or regular, if a
+group's tickets have different prices.
+"""
 
 from __future__ import annotations
 
@@ -147,8 +151,12 @@ class WalkInOperations:
 
     async def _undo(self, commands: DoorCommands) -> DecidedCommand:
         """Undo the sale with this scan id. Returns the decision that undid its first check-in."""
-        _, sold = await self._queries.decision(commands.command_id("register")) or (None, None)
-        if sold is None or (registration := sold.fact.registration) is None or not registration.seats:
+        _, sale_fact = await self._queries.decision(commands.command_id("register")) or (None, None)
+        if (
+            sale_fact is None
+            or (registration := sale_fact.fact.registration) is None
+            or not registration.seats
+        ):
             raise Problem("unknown_registration")
         current = await self._queries.registration(registration.id) or registration
         cash_minor = sum(
@@ -156,7 +164,7 @@ class WalkInOperations:
             for line in statement_of(commands.cached_event.event, current).payments
             if line.payment.source is MoneySource.AT_DOOR
         )
-        scan = await commands.check_in(registration, 0, None, undo=True)
+        scan = await commands.check_in(registration, index=0, list_key=None, undo=True)
         await commands.undo(current, cash_minor)
         return scan
 

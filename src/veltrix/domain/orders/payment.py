@@ -1,6 +1,7 @@
-"""The payment method, terms and state of an order. Its money is in `accounts/account.py`.
+"""The payment method, terms and state of an order. Its payments and refunds are in `accounts/account.py`.
 
-"Rules 6 to 10" are old versions of the business rules, whose stored data must stay readable.
+"Rules 6 to 10" are old versions of the business rules, whose stored data must stay readable. A hold reserves
+an order's seats until a deadline. The fields are serialized by name, so they cannot be renamed.
 """
 
 from __future__ import annotations
@@ -61,7 +62,10 @@ class GroupPrice:
 
 @dataclass(frozen=True, slots=True)
 class LateJoin:
-    """When a ticket got its seat, if later than its order was placed, and the keys of the days then left."""
+    """The time at which a ticket got its seat, if that was after its order was placed.
+
+    `days` holds the keys of the event's days that were still to come at that time.
+    """
 
     at_ms: int
     days: tuple[str, ...] = ()
@@ -77,9 +81,10 @@ class PaymentState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Money:
-    """A part of a payment, or a refund, as rules 6 to 10 stored it. Only they and the bridge read it.
+    """A part of a payment, or a refund, as rules 6 to 10 stored it. `rules/bridge` converts it.
 
-    `of_giver`: a previous holder paid it. `taken`: the parts of payments that a refund returned.
+    `of_giver` is true if a previous ticket holder paid the amount. For a refund, `taken` lists the parts of
+    payments that were returned.
     """
 
     source: MoneySource
@@ -139,14 +144,14 @@ class OpenedPayment:
 class Payment:
     """How a registration is paid, and on which terms. The money itself is in its `Account`.
 
-    - `paid_minor` is the sum of that money.
+    - `paid_minor` is the total that has been paid.
     - `questions` lists unmatched payments that may be for the registration.
     - `overdue` means that its seats are still held after their deadline.
     - `promised` holds the refund terms at the purchase, earliest first.
     - `practice` marks test mode: no money moved, and the tickets cannot be checked in.
     - `bought_ms` is the log time of the purchase, if the ticket was transferred since.
     - `lead_ms` moves refund deadlines earlier, to count from a course's start or a former occurrence.
-    - `money` and `returned` are written only by rules 6 to 10.
+    - `money` (payments) and `returned` (refunds) are written only by rules 6 to 10.
     """
 
     method: PaymentMethod
@@ -155,21 +160,22 @@ class Payment:
     questions: tuple[str, ...] | UnsetType = UNSET
     overdue: bool | UnsetType = UNSET
     opened: OpenedPayment | UnsetType = UNSET
+    """The online payment in progress, if any."""
     returned: tuple[Money, ...] | UnsetType = UNSET
     promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
     practice: bool | UnsetType = UNSET
     bought_ms: int | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
     refunded_days: tuple[str, ...] | UnsetType = UNSET
-    """The cancelled days whose share was taken off its prices, in that order."""
+    """The keys of the cancelled days whose share was deducted from the prices, in order of deduction."""
     announced_minor: int | UnsetType = UNSET
-    """The provider refund already announced in the mails about these days, which needs no further mail."""
+    """The online refund that the mails about `refunded_days` announced, so no further mail is needed."""
     bought_days: tuple[str, ...] | UnsetType = UNSET
-    """The event's days that were still to come at the purchase. They share the price."""
+    """The event's days that were still to come at the purchase. The price is divided among these days."""
     suspicious: bool | UnsetType = UNSET
     """Whether the organizer cancelled the order as one of many unpaid orders from one network or mailbox."""
     missed_ms: int | UnsetType = UNSET
-    """The deadline of its bank transfer, once the hold continues for a grace period."""
+    """The missed bank transfer deadline, set when the hold is extended for a grace period."""
     discounts: tuple[QuantityDiscount, ...] | UnsetType = UNSET
     """The event's quantity discounts at the purchase."""
     deducted_days: tuple[str, ...] | UnsetType = UNSET

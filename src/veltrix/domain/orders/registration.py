@@ -84,7 +84,7 @@ class Source(StrEnum):
 
 @dataclass(slots=True)
 class EncryptedPayload:
-    """Personal data encrypted with the key `key_id`. `command` and `form_version` are part of the AAD."""
+    """Personal data encrypted with the key `key_id`. `command` and `form_version` are authenticated too."""
 
     key_id: str
     command: str
@@ -221,6 +221,7 @@ class Ticket:
 
     @property
     def kind(self) -> str:
+        """The ticket type's key, combined with the time slot's key if the ticket has a slot."""
         return self.category if self.slot is UNSET else seat_kind(self.category, self.slot)
 
     @property
@@ -234,7 +235,9 @@ class Ticket:
 
     @property
     def is_of_former_holder(self) -> bool:
-        """Whether the registration's present holder never had it, and must not see it."""
+        """Whether the ticket ended before its registration was transferred, so the new holder must not see
+        it.
+        """
         return not self.active and self.ended_before_transfer is True
 
     @property
@@ -294,7 +297,7 @@ OTHER_DATES_BEFORE_9: Final = 1_000
 class InvoiceLine:
     """An invoice line for identical tickets, with their displayed `title` and unit price including tax.
 
-    - `seats` holds ticket numbers, which survive transfers and rebookings. See also `OTHER_DATES`.
+    - `seats` holds ticket numbers, which survive transfers and rebookings. See the offsets above.
     - `tax_bp` is the tax rate in hundredths of a percent.
     - `worth_minor` is the value received, if the rest of the price is a donation.
     - `kept` marks a cancellation fee, which may still be refunded if it is `undecided`.
@@ -361,12 +364,12 @@ class Invoice:
 
     @property
     def full_prefix(self) -> str:
-        """What stands before the number. Under rules 10, a range can only be a part of `prefix`."""
+        """The text before the invoice number, ending in `range`. Rules 10 stored the range in `prefix`."""
         return self.prefix if self.range is UNSET else self.prefix.removesuffix(self.range) + self.range
 
     @property
     def name(self) -> str:
-        """The number as people write it."""
+        """The printed invoice number: the prefix followed by at least four digits."""
         return f"{self.full_prefix}{self.number:04}"
 
     def total_minor(self) -> int:
@@ -502,7 +505,7 @@ class Registration:
 
     @property
     def is_application(self) -> bool:
-        """Whether it is an application, or has ended as one."""
+        """Whether this is an application that has not been approved, whether pending or ended."""
         return self.approved is False
 
     @property
@@ -534,16 +537,17 @@ class Registration:
         return invoices
 
     def kept_until(self, invoice: Invoice, years: int) -> str:
-        """The last day on which an invoice is kept: the end of a year, counted from the last document under
-        its key."""
+        """Return the invoice's last day of retention: 31 December, `years` years after the last document
+        that shares its encryption key.
+        """
         keys = (document.box.key_id for document in self.invoices or () if document.box is not UNSET)
-        *_, last = next(
+        *_, last_document = next(
             (documents for documents in map(self.invoices_under, keys) if invoice in documents), [invoice]
         )
-        return f"{int(last.date[:4]) + years}-12-31"
+        return f"{int(last_document.date[:4]) + years}-12-31"
 
     def is_current_holder(self, holder: int) -> bool:
-        """Whether a holder version is one of the person who has the registration now."""
+        """Whether this holder version belongs to the registration's current holder."""
         return self.held_since(holder) == self.held_since(self.holder)
 
     @property
@@ -601,11 +605,11 @@ class Registration:
         """Return all members of this group ticket, the priced one first, or just the ticket if it has no
         group.
         """
-        first = ticket.part_of or ticket.number
-        return [other for other in self.seats if first in (other.number, other.part_of)]
+        leader_number = ticket.part_of or ticket.number
+        return [other for other in self.seats if leader_number in (other.number, other.part_of)]
 
     def returned_with(self, ticket: Ticket) -> list[Ticket]:
-        """Return the ticket's group and the group's active add-ons."""
+        """Return what is cancelled with a ticket: its group and the group's active add-ons."""
         group = self.group_of(ticket)
         numbers = {ticket.number for ticket in group}
         return group + [
@@ -701,12 +705,12 @@ class Registration:
         )
 
     def is_listed(self) -> bool:
-        """Whether it is on the list of its event's draw."""
+        """Whether the registration is on the entry list of its event's draw."""
         return self.entry is not UNSET and self.entry.listed
 
     def has_price(self) -> bool:
         """Whether any ticket has a price, including cancelled tickets."""
-        for ticket in self.seats:  # noqa: SIM110 - `any` takes three times as long, and every fact asks
+        for ticket in self.seats:  # noqa: SIM110 - `any` takes three times as long, and this is a hot path
             if ticket.price_minor:
                 return True
         return False
@@ -747,7 +751,7 @@ class Registration:
         return states[0] if states else None
 
     def following(self, at_ms: int) -> Registration:
-        """A copy with the next version, for the caller to change. `replace` takes four times as long."""
+        """Return a copy with the next version number. `dataclasses.replace` is four times slower."""
         return Registration(
             self.id,
             self.event,

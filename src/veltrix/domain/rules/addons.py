@@ -65,8 +65,8 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     other_addons = [ticket.kind for ticket in active_addons(registration, ticket.number)]
     if conflict := addon_conflict(context, ticket.category, other_addons, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-    free = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
-    status = _addon_status(context, event.need_of((kind,)), free)
+    free_seats = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
+    status = _addon_status(context, event.need_of((kind,)), free_seats)
     if status is AddOnStatus.FULL:
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     addon = _new_addon(context, registration, ticket, body.category, code)
@@ -108,54 +108,56 @@ def _new_addon(
 
 def ordered_addons(context: Context, registration: Registration, body: Register) -> Iterator[Ticket]:
     """The add-ons of a new registration that has only its tickets so far."""
-    event, tickets, free = context.event_state, registration.seats, None
+    event, tickets, free_seats = context.event_state, registration.seats, None
     if registration.status in SEATED:
-        free = event.free_seats()
-        take_seats(free, event.need_of(ticket_kinds(body)))
+        free_seats = event.free_seats()
+        take_seats(free_seats, event.need_of(ticket_kinds(body)))
     # `next_seat` is the next unused ticket number. `chosen.seat` is an index into the order's tickets.
     for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
         ticket_type = event.event.spec.ticket_type(chosen.category)
         assert ticket_type is not None, "an unknown ticket type is refused"
         addon = Ticket(number, ticket_type.key, ticket_type.price_minor, ticket_type.currency)
         addon.slot = ordered_slot(body, number - event.next_seat)
-        _decide_addon(context, addon, tickets[chosen.seat].number, free)
+        _decide_addon(context, addon, tickets[chosen.seat].number, free_seats)
         yield addon
 
 
 def redecide_addons(
-    context: Context, tickets: Sequence[Ticket], free: dict[str, int] | None
+    context: Context, tickets: Sequence[Ticket], free_seats: dict[str, int] | None
 ) -> Iterator[Ticket]:
     """Yield the tickets of a registration that has no seats yet, with each add-on's status decided again.
 
-    `free` holds the seats left after its tickets, or is None if they are waitlisted.
+    `free_seats` holds the seats left after its tickets, or is None if they are waitlisted.
     """
     for ticket in tickets:
         if not ticket.active or ticket.addon is UNSET:
             yield ticket
             continue
         addon = replace(ticket)
-        _decide_addon(context, addon, ticket.addon.ticket, free)
+        _decide_addon(context, addon, ticket.addon.ticket, free_seats)
         yield addon
 
 
-def _decide_addon(context: Context, addon: Ticket, ticket: int, free: dict[str, int] | None) -> None:
-    """Set the status of `addon` in place and, if it gets a seat, deduct the seat from `free`."""
+def _decide_addon(
+    context: Context, addon: Ticket, ticket_number: int, free_seats: dict[str, int] | None
+) -> None:
+    """Set the status of `addon` in place and, if it gets a seat, deduct the seat from `free_seats`."""
     need = context.event_state.need_of((addon.kind,))
-    status = _addon_status(context, need, free)
-    if status is AddOnStatus.GIVEN and free is not None:
-        take_seats(free, need)
-    addon.active, addon.addon = status is not AddOnStatus.FULL, AddOn(ticket, context.arrival, status)
+    status = _addon_status(context, need, free_seats)
+    if status is AddOnStatus.GIVEN and free_seats is not None:
+        take_seats(free_seats, need)
+    addon.active, addon.addon = status is not AddOnStatus.FULL, AddOn(ticket_number, context.arrival, status)
 
 
-def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:
+def _addon_status(context: Context, need: Need, free_seats: dict[str, int] | None) -> AddOnStatus:
     """Return whether an add-on gets a seat, is waitlisted or is full.
 
-    `free` is None if its ticket has no seat.
+    `free_seats` is None if its ticket has no seat.
 
     Each kind of add-on has its own waitlist, with the same size limit as the event's waitlist.
     """
     event = context.event_state
-    if free is not None and has_room(free, need) and not must_queue(event, need, free):
+    if free_seats is not None and has_room(free_seats, need) and not must_queue(event, need, free_seats):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, need):
@@ -186,8 +188,11 @@ def combination_refusal(context: Context, body: Register) -> Decided | None:
 def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str], kind: str) -> str | None:
     """Return why a ticket with the add-ons `other_kinds` cannot also have the add-on `kind`, or None."""
     spec, (key, slot_key) = context.event.spec, split_seat_kind(kind)
-    others = [split_seat_kind(other) for other in other_kinds]
-    other_addons, other_slots = [other for other, _ in others], [slot for _, slot in others if slot]
+    types_and_slots = [split_seat_kind(other) for other in other_kinds]
+    other_addons, other_slots = (
+        [other for other, _ in types_and_slots],
+        [slot for _, slot in types_and_slots if slot],
+    )
     ticket_type = spec.ticket_type(key)
     if ticket_type is None or not ticket_type.adds_to(ticket_key) or spec.is_donation(ticket_key):
         return f"{key!r} is not an add-on to {ticket_key!r}"

@@ -229,9 +229,7 @@ def is_paid_to_organizer(context: Context, body: Register) -> bool:
 
 
 def states_prices(context: Context, body: Register) -> bool:
-    """Return whether `Register.prices` records amounts already paid, rather than prices that a buyer
-    chose.
-    """
+    """Whether `Register.prices` holds amounts already paid, rather than prices that a buyer chose."""
     is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE and context.has(Fix.ONE_ADMISSION)
     return is_paid_elsewhere or is_paid_to_organizer(context, body)
 
@@ -372,7 +370,9 @@ def network_refusal(
 
 
 def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) -> bool:
-    """Whether the added unpaid tickets exceed the network's share. A network's only order never does."""
+    """Whether the added unpaid tickets exceed the IP network's share, unless it has no other unpaid
+    tickets.
+    """
     spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
     if spec.unpaid_limit is None or origin.verified or added_tickets <= 0 or not unpaid:
         return False

@@ -3,6 +3,7 @@
 An order (one buyer's purchase) can span several registrations, and after a ticket transfer a registration can
 have charges for several orders. All documents of an order are stored with one registration, its billing
 registration. An invoice is open until a credit note cancels it. `seat` fields hold ticket numbers.
+A charge's `pot` says whether it is a price, a fee, or an amount whose refund is undecided.
 """
 
 from __future__ import annotations
@@ -79,20 +80,28 @@ def charged_to(
     }
     numbers_by_line: dict[InvoiceLine, list[int]] = {}
     # An add-on that was swapped for an equivalent keeps the ticket type under which it was invoiced.
-    swapped = {ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as}
+    invoiced_types = {
+        ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as
+    }
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event.spec, charge, language):
             if charge.pot is Pot.PRICE and not is_cancelled:
-                invoiced = replace(line, category=swapped[charge.seat]) if charge.seat in swapped else line
+                invoiced = (
+                    replace(line, category=invoiced_types[charge.seat])
+                    if charge.seat in invoiced_types
+                    else line
+                )
                 numbers_by_line.setdefault(invoiced, []).append(charge.seat)
             else:
                 is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded
                 retained = replace(_retained(line, charge.pot), downgrade=is_downgrade or UNSET)
                 numbers_by_line.setdefault(retained, []).append(charge.seat)
     lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in numbers_by_line.items())
-    claims = {(charge.seat, charge.pot) for charge in charges}
-    paying = [funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in claims]
-    return Charged(lines, sum(funds.amount_minor for funds in paying))
+    charged_items = {(charge.seat, charge.pot) for charge in charges}
+    allocated_funds = [
+        funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in charged_items
+    ]
+    return Charged(lines, sum(funds.amount_minor for funds in allocated_funds))
 
 
 def refunded_charges_minor(order: str, registration: Registration) -> int:

@@ -62,24 +62,29 @@ def move(context: Context, body: Move) -> Decided:
         return registration
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    after, taken = next_version(context, registration), Counter[str]()
+    after, needed_seats = next_version(context, registration), Counter[str]()
     group_leaders = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
     numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
     body = replace(body, seat=numbers[0])
     for number in dict.fromkeys(
-        numbers + [number for number, first in group_leaders.items() if first in numbers]
+        numbers + [number for number, leader in group_leaders.items() if leader in numbers]
     ):
-        moved = _move_ticket(context, after, number, body, taken)
+        moved = _move_ticket(context, after, number, body, needed_seats)
         if isinstance(moved, Decided):
             return moved
         after.seats = tickets_with(after, moved)
     if after.seats == registration.seats:
         return accepted()
-    old, new = (active_ticket(version, body.seat) for version in (registration, after))
-    if context.by_registrant and old and new and old.category != new.category:
-        before = reprice_after_change(context.event, registration, after, old, new)
+    old_ticket, new_ticket = (active_ticket(version, body.seat) for version in (registration, after))
+    if context.by_registrant and old_ticket and new_ticket and old_ticket.category != new_ticket.category:
+        before = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
         charge_downgrade_fee(context.event, before, after, body.seat, context.now_ms)
-    if old and new and old.category != new.category and context.has(Fix.ONE_ADMISSION):
+    if (
+        old_ticket
+        and new_ticket
+        and old_ticket.category != new_ticket.category
+        and context.has(Fix.ONE_ADMISSION)
+    ):
         share_quantity_discount(context.event, after)
     record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     settle(context.event, after)
@@ -87,8 +92,8 @@ def move(context: Context, body: Move) -> Decided:
     if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
-        counted = 0 if registration.origin is UNSET else unpaid_tickets(registration)
-        origin, added_unpaid = after.origin, unpaid_tickets(after) - counted
+        unpaid_before = 0 if registration.origin is UNSET else unpaid_tickets(registration)
+        origin, added_unpaid = after.origin, unpaid_tickets(after) - unpaid_before
         if refusal := mailbox_refusal(context, origin.mailbox, added_unpaid) or network_refusal(
             context, origin, added_unpaid
         ):
@@ -99,11 +104,11 @@ def move(context: Context, body: Move) -> Decided:
 
 
 def _move_ticket(
-    context: Context, registration: Registration, number: int, body: Move, taken: Counter[str]
+    context: Context, registration: Registration, number: int, body: Move, needed_seats: Counter[str]
 ) -> Ticket | Decided:
     """Validate the move of one ticket or add-on and return it moved, or a refusal.
 
-    `taken` accumulates the additional seats that the command needs in each pool.
+    `needed_seats` accumulates the additional seats that the command needs in each pool.
     """
     item = active_ticket(registration, number)
     if item is None:
@@ -133,7 +138,7 @@ def _move_ticket(
         and not code.opens((key,))
     ):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
-    moved = _apply_move(context, registration, item, kind, code, taken)
+    moved = _apply_move(context, registration, item, kind, code, needed_seats)
     if (
         is_buyer_type_change
         and isinstance(moved, Ticket)
@@ -143,17 +148,26 @@ def _move_ticket(
     return moved
 
 
-def _kind_after_move(context: Context, ticket: Ticket, key: str, wanted: str | UnsetType) -> str | Decided:
+def _kind_after_move(
+    context: Context, ticket: Ticket, key: str, requested_slot: str | UnsetType
+) -> str | Decided:
     """Return the `Ticket.kind` after the move, keeping the slot if possible, or a refusal.
 
     Only the organizer can move a ticket out of a slot that has begun.
     """
-    old = find_slot(context.event.spec, ticket.slot)
-    if wanted in (UNSET, ticket.slot) and (key == ticket.category or (old and key in old.row.categories)):
+    current_slot = find_slot(context.event.spec, ticket.slot)
+    if requested_slot in (UNSET, ticket.slot) and (
+        key == ticket.category or (current_slot and key in current_slot.row.categories)
+    ):
         return seat_kind(key, ticket.slot)
-    if context.by_registrant and old and ticket.has_place and old.starts_ms <= context.now_ms:
-        return refused(Refusal.SLOT_NOT_OFFERED, f"slot {old.key!r} has begun")
-    slot = chosen_slot(context, key, wanted)
+    if (
+        context.by_registrant
+        and current_slot
+        and ticket.has_place
+        and current_slot.starts_ms <= context.now_ms
+    ):
+        return refused(Refusal.SLOT_NOT_OFFERED, f"slot {current_slot.key!r} has begun")
+    slot = chosen_slot(context, key, requested_slot)
     return slot if isinstance(slot, Decided) else seat_kind(key, slot)
 
 
@@ -195,7 +209,7 @@ def _apply_move(
     ticket: Ticket,
     kind: str,
     code: AccessCode | None,
-    taken: Counter[str],
+    needed_seats: Counter[str],
 ) -> Ticket | Decided:
     """Return the ticket with its new type or slot and its new price, or a refusal."""
     event, spec, (key, slot) = context.event_state, context.event.spec, split_seat_kind(kind)
@@ -225,8 +239,8 @@ def _apply_move(
         detail = "only the organizer moves a confirmed ticket that then costs more"
         return refused(Refusal.PAYMENT_REFUSED, detail)
     # Count one seat in each pool that the new kind uses and the old kind does not.
-    taken.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
-    if not can_seat(event, tuple(sorted(taken.items()))):
+    needed_seats.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
+    if not can_seat(event, tuple(sorted(needed_seats.items()))):
         return refused(Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or key!r}")
     if ticket.addon is UNSET or ticket.held_until_ms is not None:
         return moved

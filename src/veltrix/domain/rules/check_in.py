@@ -48,31 +48,33 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
         body = replace(body, list_key=day.key)
-    allowed_times, key = 1, body.list_key or ""
+    allowed_times, list_key = 1, body.list_key or ""
     if body.list_key is not UNSET:
-        check_in_list = spec.check_in_list(key)
+        check_in_list = spec.check_in_list(list_key)
         if check_in_list is None:
-            return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
+            return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {list_key!r}")
         # The number of check-ins allowed: 0 for unlimited, None if the list does not admit the ticket.
         times = admissions(spec, check_in_list, registration, ticket)
         if times is None:
-            return refused(Refusal.NOT_ON_LIST, _why_not_on_list(context, registration, ticket, key))
+            return refused(Refusal.NOT_ON_LIST, _why_not_on_list(context, registration, ticket, list_key))
         window = None if body.undo else check_in_list.window
         if window is not None and not window.contains(at_ms):
-            return refused(Refusal.LIST_NOT_OPEN, f"{key!r} does not admit anybody at this time")
+            return refused(Refusal.LIST_NOT_OPEN, f"{list_key!r} does not admit anybody at this time")
         allowed_times = times
-    earlier = next((visits for visits in ticket.visits or () if visits.list_key == key), None)
-    if earlier is None and body.list_key is UNSET and ticket.checked_in_ms is not None:
-        earlier = Visits(key, 1, ticket.checked_in_ms)
+    previous_visits = next((visits for visits in ticket.visits or () if visits.list_key == list_key), None)
+    if previous_visits is None and body.list_key is UNSET and ticket.checked_in_ms is not None:
+        previous_visits = Visits(list_key, times=1, at_ms=ticket.checked_in_ms)
     if body.undo:
-        if earlier is None:
+        if previous_visits is None:
             return refused(Refusal.NOT_CHECKED_IN, "the ticket is not checked in here")
-        changed = _without_check_in(ticket, earlier, body)
-    elif earlier is not None and allowed_times and earlier.times >= allowed_times:
-        by_device = f"by {earlier.device} " if earlier.device else ""
-        return refused(Refusal.ALREADY_CHECKED_IN, f"checked in {by_device}at {earlier.at_ms}")
+        changed = _without_check_in(ticket, previous_visits, body)
+    elif previous_visits is not None and allowed_times and previous_visits.times >= allowed_times:
+        by_device = f"by {previous_visits.device} " if previous_visits.device else ""
+        return refused(Refusal.ALREADY_CHECKED_IN, f"checked in {by_device}at {previous_visits.at_ms}")
     else:
-        visits = Visits(key, 1 if earlier is None else earlier.times + 1, at_ms, body.device or "")
+        visits = Visits(
+            list_key, 1 if previous_visits is None else previous_visits.times + 1, at_ms, body.device or ""
+        )
         changed = _with_check_in(ticket, visits, body)
     return _record_scan(context, kind, registration, changed, body)
 
@@ -86,14 +88,14 @@ def _record_scan(
     return accepted(fact)
 
 
-def _why_not_on_list(context: Context, registration: Registration, ticket: Ticket, key: str) -> str:
+def _why_not_on_list(context: Context, registration: Registration, ticket: Ticket, list_key: str) -> str:
     """Explain why the list does not admit the ticket, naming the ticket's days if the day is wrong."""
-    spec, explanation = context.event.spec, f"the ticket is not valid for {key!r}"
-    if not context.has(Fix.DAY_TICKETS) or spec.day(key) is None:
+    spec, explanation = context.event.spec, f"the ticket is not valid for {list_key!r}"
+    if not context.has(Fix.DAY_TICKETS) or spec.day(list_key) is None:
         return explanation
     ticket_days = {entry.day for entry in ticket_schedule(spec, registration, ticket)}
     days = [day.key for day in spec.scheduled_days() if day.key in ticket_days]
-    return f"{explanation}; its days are {days}" if days and key not in days else explanation
+    return f"{explanation}; its days are {days}" if days and list_key not in days else explanation
 
 
 def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | Decided:
@@ -128,15 +130,15 @@ def _with_check_in(ticket: Ticket, visits: Visits, body: CheckIn) -> Ticket:
     return changed
 
 
-def _without_check_in(ticket: Ticket, earlier: Visits, body: CheckIn) -> Ticket:
+def _without_check_in(ticket: Ticket, previous_visits: Visits, body: CheckIn) -> Ticket:
     """Return the ticket with its last check-in on the list removed, or all check-ins if no list is named."""
     visits: tuple[Visits, ...] = ()
     if body.list_key is not UNSET:
-        visits = _visits_of_other_lists(ticket, earlier.list_key)
-        if earlier.times > 1:
-            visits = (*visits, replace(earlier, times=earlier.times - 1))
+        visits = _visits_of_other_lists(ticket, previous_visits.list_key)
+        if previous_visits.times > 1:
+            visits = (*visits, replace(previous_visits, times=previous_visits.times - 1))
     return replace(ticket, visits=visits or UNSET, checked_in_ms=ticket.checked_in_ms if visits else None)
 
 
-def _visits_of_other_lists(ticket: Ticket, key: str) -> tuple[Visits, ...]:
-    return tuple(visits for visits in ticket.visits or () if visits.list_key != key)
+def _visits_of_other_lists(ticket: Ticket, list_key: str) -> tuple[Visits, ...]:
+    return tuple(visits for visits in ticket.visits or () if visits.list_key != list_key)

@@ -72,6 +72,7 @@ class Context:
     ) -> Fact:
         """A fact about a registration of this event."""
         event = self.event
+        # Positional arguments are faster. The None values are `event_after`, `person` and `previous`.
         return Fact(kind, event.id, event.organizer, registration, None, seat, None, None, reason)
 
     def event_fact(self, kind: FactKind, after: Event, *, reason: str | None = None) -> Fact:

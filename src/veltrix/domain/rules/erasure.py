@@ -35,9 +35,9 @@ def erase_person(context: Context, body: ErasePerson) -> Decided:
 
 
 def _entries_without_seats(context: Context, person: str) -> list[str]:
-    """Return the ids of a person's waiting draw entries.
+    """Return the ids of a person's entered or waitlisted draw entries.
 
-    All are in memory while the event is open or closed.
+    No lookup in storage is needed: these entries stay in memory while the event is open or closed.
     """
     event = context.event
     if event.spec.draw is None or event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
@@ -59,7 +59,7 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    after, number = next_version(context, registration), None if body.seat is UNSET else body.seat
+    after, ticket_number = next_version(context, registration), None if body.seat is UNSET else body.seat
     # `body.order` selects a former holder, and `body.seat` a ticket. Otherwise the contact is meant.
     if body.order is not UNSET:
         former_holders = registration.former_holders or ()
@@ -70,14 +70,14 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
             )
             or UNSET
         )
-    elif number is None:
+    elif ticket_number is None:
         after.box = body.box
     else:
         after.seats = tuple(
-            replace(ticket, box=body.box) if ticket.number == number else ticket
+            replace(ticket, box=body.box) if ticket.number == ticket_number else ticket
             for ticket in registration.seats
         )
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number, reason=ERASURE))
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=ticket_number, reason=ERASURE))
 
 
 def attribute_key(context: Context, body: AttributeKey) -> Decided:
@@ -86,6 +86,7 @@ def attribute_key(context: Context, body: AttributeKey) -> Decided:
     No fact is needed: the stored decision itself links the person to the key.
     """
     registration = context.event_state.registrations.get(body.registration)
+    # `body.whole` means that the key protects only this person's data, so it may still be in use.
     boxes = () if registration is None or body.whole else registration.boxes()
     if registration is not None and any(box.key_id == body.key_id for box in boxes):
         detail = f"registration {registration.id} is sealed under this key"

@@ -2,6 +2,7 @@
 
 Each rule refuses its command or returns facts (recorded changes) with the event's next version. `spec` is the
 event's settings. `context.has(Fix.…)` selects behaviour by rules version, so that old logs replay unchanged.
+`Event.moves` records reschedulings, and a `Fault` is a validation error.
 """
 
 from __future__ import annotations
@@ -93,29 +94,29 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
                 for ticket_type in spec.categories
             ),
         )
-    changed = _changed_fields(event.spec, spec)
-    resumes = body.rescheduling and has_just_ended(event, context.now_ms)
-    if not resumes and (refusal := finished_refusal(event)):
-        if changed != "archived":
+    changed_fields = _changed_fields(event.spec, spec)
+    revives_ended_event = body.rescheduling and has_just_ended(event, context.now_ms)
+    if not revives_ended_event and (refusal := finished_refusal(event)):
+        if changed_fields != "archived":
             return refusal
         after = replace(
             event, spec=spec, version=event.version + 1
-        )  # `changed_ms` says when it was cancelled
+        )  # keep `changed_ms`, which is the time of cancellation
     elif faults := change_faults(context, spec):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     else:
         after = _with_announced_spec(context, spec, body.note, silent=bool(body.silent))
         if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
-            changed = ""  # the only change was an earlier end, which the time slots prevent
-        if not changed and after.changes == event.changes:
+            changed_fields = ""  # the only change was an earlier end, which the time slots prevent
+        if not changed_fields and after.changes == event.changes:
             return accepted()
         if body.rescheduling:
             after = _rescheduled(after, body.rescheduling, context.now_ms)
         # The fact's reason also lists the rows of time slots that have moved.
-        changed += "".join(f",{MOVED_ROW}{key}" for key in moved_rows(event.spec, spec))
-        if changed and body.silent:
-            changed += f",{SILENT_CHANGE}"
-    return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
+        changed_fields += "".join(f",{MOVED_ROW}{key}" for key in moved_rows(event.spec, spec))
+        if changed_fields and body.silent:
+            changed_fields += f",{SILENT_CHANGE}"
+    return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed_fields))
 
 
 def _has_only_automatic_change(event: Event, version: int) -> bool:
@@ -124,16 +125,16 @@ def _has_only_automatic_change(event: Event, version: int) -> bool:
     return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
 
 
-def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:
+def _rescheduled(event: Event, options: Rescheduling, now_ms: int) -> Event:
     """Return the event marked as rescheduled.
 
     Its announcement replaces reminders that would be due at once.
     """
     # Check-ins before `revalidated_ms` are void. Adding 1 includes those of the current millisecond.
-    revalidated_ms = now_ms + 1 if choices.revalidates else event.moves.revalidated_ms
+    revalidated_ms = now_ms + 1 if options.revalidates else event.moves.revalidated_ms
     moves = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
     if event.status is EventStatus.ENDED:
-        event = replace(event, status=EventStatus.OPEN if choices.reopens else EventStatus.CLOSED)
+        event = replace(event, status=EventStatus.OPEN if options.reopens else EventStatus.CLOSED)
     if event.changes and event.changes[-1].version == event.version:
         event = replace(event, reminded_ms=now_ms)
     return replace(event, moves=moves)
@@ -144,14 +145,16 @@ def spanned(context: Context, spec: EventSpec) -> EventSpec:
     return extended_to_last_slot(spec) if context.has(Fix.RESCHEDULING) else spec
 
 
-def _is_withdrawn(context: Context, changed: TicketType) -> bool:
-    """Whether this change or an earlier one has cut the ticket type's sale short."""
-    stored = context.event.spec.ticket_type(changed.key)
-    closes_ms = changed.window.closes_ms if changed.window else None
+def _is_withdrawn(context: Context, ticket_type: TicketType) -> bool:
+    """Whether this change or an earlier one ended the ticket type's sale before its planned time."""
+    stored = context.event.spec.ticket_type(ticket_type.key)
+    closes_ms = ticket_type.window.closes_ms if ticket_type.window else None
     if stored is None or closes_ms is None or closes_ms > context.now_ms + limits.WITHDRAWAL_TOLERANCE_MS:
         return False
-    planned_ms = stored.window.closes_ms if stored.window else None
-    return stored.withdrawn or planned_ms is None or planned_ms > max(closes_ms, context.now_ms)
+    previous_closes_ms = stored.window.closes_ms if stored.window else None
+    return (
+        stored.withdrawn or previous_closes_ms is None or previous_closes_ms > max(closes_ms, context.now_ms)
+    )
 
 
 def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) -> EventSpec:
@@ -201,6 +204,7 @@ def _with_announced_spec(
 
 
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
+    """Return the validation errors that forbid changing the event's settings to `spec`."""
     event = context.event
     faults = check_change(
         event.spec,
@@ -324,21 +328,21 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
     if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
         spec = with_full_refund(spec, context.now_ms)
-    if context.has(Fix.RESCHEDULING) and not check_spec(followed := with_following_slots(event.spec, spec)):
-        spec = followed
+    if context.has(Fix.RESCHEDULING) and not check_spec(
+        shifted_spec := with_following_slots(event.spec, spec)
+    ):
+        spec = shifted_spec
     spec = _with_day_limits(context, spec)
     after = _with_announced_spec(
         context, spec, silent=isinstance(body, CancelDay)
-    )  # cancelling a day moves nothing
+    )  # a cancelled day is not announced as a change of time
     return accepted(context.event_fact(kind, after, reason=body.day))
 
 
 def with_changed_day(
     spec: EventSpec, body: MoveDay | CancelDay, now_ms: int, *, follows_slots: bool = True
 ) -> EventSpec | Fault:
-    """Return the specification after the command, unchanged if already applied, or the fault that forbids
-    it.
-    """
+    """Return the specification with the day moved or cancelled, or the validation error that forbids it."""
     day = spec.day(body.day)
     if day is None:
         return Fault("day", "no_choice")

@@ -102,10 +102,10 @@ def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
 
 
 def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
-    names = (order.access_code, *(ticket.code for ticket in order.tickets()))
-    for name, count in Counter(name for name in names if name).items():
-        code = find_code(event.event.spec, name)
-        if code and code.uses is not None and times_used(event.code_uses, name) + count > code.uses:
+    code_hashes = (order.access_code, *(ticket.code for ticket in order.tickets()))
+    for code_hash, count in Counter(code_hash for code_hash in code_hashes if code_hash).items():
+        code = find_code(event.event.spec, code_hash)
+        if code and code.uses is not None and times_used(event.code_uses, code_hash) + count > code.uses:
             return False
     return True
 
@@ -125,8 +125,9 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
 
 
 def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact:
-    """Cancel a fully lapsed order, or else its first lapsed ticket, because a fact can name only one
-    ticket. Donations end with the last ticket, because nobody pays without getting a seat.
+    """Cancel a fully lapsed order, or else only its first lapsed ticket, because a fact names one ticket.
+
+    Donations are cancelled with the last ticket, so that nobody pays without getting a seat.
     """
     lapsed = {
         number for number, until_ms in event.lapses.waiting_tickets(order).items() if until_ms <= now_ms
@@ -173,18 +174,21 @@ def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
 
 def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
     after.status, after.arrival = RegistrationStatus.WAITLISTED, context.arrival
-    after.seats = tuple(redecide_addons(context, after.seats, None))
+    after.seats = tuple(redecide_addons(context, after.seats, free_seats=None))
     return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
 
 
 def _in_later_steps(context: Context, registration: Registration) -> tuple[Ticket, ...]:
-    """Return the tickets, with those of a sold-out price step moved to the next step at an unchanged
-    price.
+    """Return the tickets, moving those of a sold-out price step (such as early bird) to the next step.
+
+    Their prices do not change.
     """
     spec, tickets = context.event.spec, registration.tickets()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
     keys = ticket_types_across_steps(
         spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code
     )
-    steps = {ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)}
-    return tuple(steps.get(ticket.number, ticket) for ticket in registration.seats)
+    moved_tickets = {
+        ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)
+    }
+    return tuple(moved_tickets.get(ticket.number, ticket) for ticket in registration.seats)

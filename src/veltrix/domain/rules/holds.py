@@ -72,8 +72,10 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
 
 
 def ask_to_confirm(context: Context, registration: Registration) -> Decided:
-    """Make an unpaid order provisional, and shorten its hold to a day, or to the time that a transfer takes.
-    Does nothing if its contact cannot be asked."""
+    """Make an unpaid order provisional, if its contact can be asked to confirm it by mail.
+
+    The hold is shortened to a day, or to the time that a bank transfer takes.
+    """
     if registration.origin is UNSET or not can_be_asked_to_confirm(registration):
         return accepted()
     by_transfer = payment_of(registration).method is PaymentMethod.TRANSFER
@@ -202,7 +204,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
         last_ms = payment.opened.closing_until_ms
         if last_ms is UNSET or last_ms > context.now_ms:
             return hold_until_closed(context, registration, payment.opened, closing_ms)
-        after.payment = replace(payment, opened=UNSET)  # nobody closed it in time; another one may begin
+        after.payment = replace(payment, opened=UNSET)  # closing timed out; allow a new checkout
     return accepted(context.fact(kind, after))
 
 
@@ -245,11 +247,11 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
         or registration.changed_ms <= context.now_ms
     ):
         return accepted()
-    usual_s = hold_s(context.event_state, registration)
+    hold_duration_s = hold_s(context.event_state, registration)
 
     def corrected_ms(deadline_ms: int) -> int:
-        if usual_s is not None and deadline_ms == context.event.spec.ends_ms():  # capped by the end
-            deadline_ms = max(deadline_ms, registration.changed_ms + usual_s * 1000)
+        if hold_duration_s is not None and deadline_ms == context.event.spec.ends_ms():  # capped by the end
+            deadline_ms = max(deadline_ms, registration.changed_ms + hold_duration_s * 1000)
         shift_ms = max(body.ahead_ms, registration.changed_ms - context.now_ms)
         return hold_end_ms(context.event_state, max(context.now_ms, deadline_ms - shift_ms))
 

@@ -94,11 +94,13 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
     if body.order is UNSET:
         body = _with_order(body, registration, is_correction=is_correction)
-    others = Charged(body.others or (), body.others_paid_minor or 0)
-    due_ms, elsewhere = body.others_due_ms or None, body.elsewhere or ()
+    other_charges = Charged(body.others or (), body.others_paid_minor or 0)
+    due_ms, omitted_tickets = body.others_due_ms or None, body.elsewhere or ()
     after = next_version(context, registration)
     settle(context.event, after)
-    draft = _Draft(body.order or "", body.prefix, body.language, body.box, others, due_ms, elsewhere)
+    draft = _Draft(
+        body.order or "", body.prefix, body.language, body.box, other_charges, due_ms, omitted_tickets
+    )
     _issue(context.event_state, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
         if registration.status in ACTIVE and any(
@@ -116,8 +118,8 @@ def _request_sample_invoice(context: Context, registration: Registration, body: 
     is_first_order = body.order == order_of_holder(registration, 1)
     if registration.invoice_wish is not UNSET or not is_first_order:
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
-    wish = InvoiceWish(body.prefix, body.language, body.box, together=bool(body.others) or UNSET)
-    after = next_version(context, registration, invoice_wish=wish)
+    request = InvoiceWish(body.prefix, body.language, body.box, together=bool(body.others) or UNSET)
+    after = next_version(context, registration, invoice_wish=request)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
 
 
@@ -163,17 +165,21 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
         after.invoices = stored.invoices  # an earlier fact of this decision issued them
         after.invoice_wish = stored.invoice_wish
     for order in invoiced_orders(after):
-        last = invoices_of(after, order)[-1]
-        if spans_other_registrations(last, after):
+        last_document = invoices_of(after, order)[-1]
+        if spans_other_registrations(last_document, after):
             continue
-        lines, paid_minor = charged_to(order, event.event, after, last.language)
+        lines, paid_minor = charged_to(order, event.event, after, last_document.language)
         # `cancels` marks a credit note, and `MISTAKEN` the reversal of a wrongly recorded payment.
-        is_outdated = amounts_of(() if last.cancels else last.lines) != amounts_of(lines)
+        is_outdated = amounts_of(() if last_document.cancels else last_document.lines) != amounts_of(lines)
         is_reversed = (
-            fact.reason == MISTAKEN and not last.cancels and is_wrongly_marked_paid(last, paid_minor)
+            fact.reason == MISTAKEN
+            and not last_document.cancels
+            and is_wrongly_marked_paid(last_document, paid_minor)
         )
-        draft = _Draft(order, last.prefix, last.language)
-        is_undone = (fact.reason == MISTAKEN or last.cancels or after.is_test) and not total_of(lines)
+        draft = _Draft(order, last_document.prefix, last_document.language)
+        is_undone = (fact.reason == MISTAKEN or last_document.cancels or after.is_test) and not total_of(
+            lines
+        )
         if is_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
             _credit(event, after, draft, _local_date(event.event.spec, now_ms))
         elif is_outdated or is_reversed:
@@ -207,14 +213,14 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
     """Add a credit note for the order's open invoice, and a new invoice if anything is charged."""
     spec, order, date = event.event.spec, draft.order, _local_date(event.event.spec, now_ms)
     _credit(event, after, draft, date)
-    earlier = invoices_of(after, order)
+    earlier_documents = invoices_of(after, order)
     charged = charged_to(order, event.event, after, draft.language)
     lines, starts, ends = _with_service_days(
-        charged.lines, draft.others.lines, service_time(spec, after), earlier
+        charged.lines, draft.others.lines, service_time(spec, after), earlier_documents
     )
-    if not lines or len(earlier) >= limits.INVOICES_MAX:
+    if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
-    credited = earlier[-1] if earlier and earlier[-1].cancels else None
+    credited = earlier_documents[-1] if earlier_documents and earlier_documents[-1].cancels else None
     paid_minor = charged.paid_minor + draft.others.paid_minor
     due_ms = None
     if paid_minor < total_of(lines):
@@ -233,7 +239,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         paid_minor=paid_minor,
         due=UNSET if due_ms is None else _local_date(spec, due_ms),
         about=UNSET if credited is None else credited.about,
-        box=draft.box or _inherited_box(after, earlier[-1]),
+        box=draft.box or _inherited_box(after, earlier_documents[-1]),
         version=after.version,
         others_paid_minor=draft.others.paid_minor or UNSET,
         partly=UNSET if credited is None else credited.partly,
@@ -247,7 +253,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
 
 
 def _credit(event: EventState, after: Registration, draft: _Draft, date: str) -> None:
-    """Add a credit note for the order's open invoice, omitting the tickets in `draft.elsewhere`."""
+    """Add a credit note for the order's open invoice, without `draft.omitted_tickets`."""
     invoice = open_invoice(after, draft.order)
     if invoice is None or not (lines := without_tickets(invoice.lines, draft.elsewhere)):
         return
@@ -300,32 +306,40 @@ def _holder_of(registration: Registration, order: str) -> int:
 def _with_service_days(
     own_lines: tuple[InvoiceLine, ...],
     other_lines: tuple[InvoiceLine, ...],
-    service: tuple[str, str],
-    earlier: Sequence[Invoice],
+    service_period: tuple[str, str],
+    earlier_documents: Sequence[Invoice],
 ) -> tuple[tuple[InvoiceLine, ...], str, str]:
     """Return all invoice lines, and the start and end of the service period.
 
     If some lines belong to other occurrences of a series, every line is dated. A cancellation fee keeps its
-    date from the `earlier` documents, because the occurrence may have been rescheduled since.
+    date from `earlier_documents`, because the occurrence may have been rescheduled since.
     """
     lines = (*own_lines, *other_lines)
     earlier_days = {
-        (seat, line.event): line.day for invoice in earlier for line in invoice.lines for seat in line.seats
+        (ticket_number, line.event): line.day
+        for invoice in earlier_documents
+        for line in invoice.lines
+        for ticket_number in line.seats
     }
 
     def day_of(line: InvoiceLine, default: str) -> str:
-        seat = line.seats[0]
+        ticket_number = line.seats[0]
         return (
-            line.kept and earlier_days.get((seat, line.event), earlier_days.get((seat, UNSET)))
+            line.kept
+            and earlier_days.get((ticket_number, line.event), earlier_days.get((ticket_number, UNSET)))
         ) or default
 
     if any(line.day for line in other_lines):
-        days = [day_of(line, line.day or service[0].partition("T")[0]) for line in lines]
+        days = [day_of(line, line.day or service_period[0].partition("T")[0]) for line in lines]
         dated = tuple(replace(line, day=day) for line, day in zip(lines, days, strict=True))
         return dated, min(days), max(days)
-    if earlier and lines and all(line.kept for line in lines):
-        return lines, day_of(lines[0], earlier[-1].starts), day_of(lines[0], earlier[-1].ends)
-    return lines, *service
+    if earlier_documents and lines and all(line.kept for line in lines):
+        return (
+            lines,
+            day_of(lines[0], earlier_documents[-1].starts),
+            day_of(lines[0], earlier_documents[-1].ends),
+        )
+    return lines, *service_period
 
 
 def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:

@@ -88,13 +88,13 @@ def active_ticket(registration: Registration, number: int) -> Ticket | None:
     return next((ticket for ticket in registration.seats if ticket.active and ticket.number == number), None)
 
 
-def active_addons(registration: Registration, ticket: int) -> list[Ticket]:
+def active_addons(registration: Registration, ticket_number: int) -> list[Ticket]:
     """The active add-ons of the ticket with this number."""
-    return [item for item in registration.seats if item.active and is_addon_to(item, ticket)]
+    return [item for item in registration.seats if item.active and is_addon_to(item, ticket_number)]
 
 
-def is_addon_to(item: Ticket, ticket: int) -> bool:
-    return item.addon is not UNSET and item.addon.ticket == ticket
+def is_addon_to(item: Ticket, ticket_number: int) -> bool:
+    return item.addon is not UNSET and item.addon.ticket == ticket_number
 
 
 def link_covers(context: Context, item: Ticket) -> bool:

@@ -71,9 +71,9 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
         body.moved or forwarded_minor == body.amount_minor > 0
     ):
         reason = DATE_CHANGED if body.moved else PASSED_ON
-    rest = replace_fields(payment, arrived_minor=forwarded_minor)
-    then = partial(_forward, context, body, rest, excluded) if forwarded_minor else None
-    return by_device(body.device, Decided([context.fact(kind, after, reason=reason)], then=then))
+    remainder = replace_fields(payment, arrived_minor=forwarded_minor)
+    next_step = partial(_forward, context, body, remainder, excluded) if forwarded_minor else None
+    return by_device(body.device, Decided([context.fact(kind, after, reason=reason)], then=next_step))
 
 
 def _limit_refusal(registration: Registration, body: RecordPayment) -> Decided | None:
@@ -109,11 +109,13 @@ def _payer(registration: Registration, source: MoneySource, reference: str) -> s
         return checkout.payer or books.order
     if source in (MoneySource.PROVIDER, *DOOR_SOURCES):
         return books.order
-    if registration.former_holders and (named := payer_named_in(reference, registration)):
-        return named
-    unpaid = (claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor)
-    paid = (payment.payer for payment in reversed(books.payments.values()))
-    return next(chain(unpaid, paid, (claim.order for claim in books.lapsed)), books.order)
+    if registration.former_holders and (named_payer := payer_named_in(reference, registration)):
+        return named_payer
+    orders_with_debt = (
+        claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor
+    )
+    recent_payers = (payment.payer for payment in reversed(books.payments.values()))
+    return next(chain(orders_with_debt, recent_payers, (claim.order for claim in books.lapsed)), books.order)
 
 
 def _credit(
@@ -134,7 +136,8 @@ def _credit(
         if body.accept_less and after.id == body.registration:
             waive_shortfall(after)
         settlement = settle_payment(context, after, share.arrived_minor, person)
-    # The bank may have had the money before a course was cancelled, so its fee is decided again.
+    # A course is several dates sold together. An offline payment may have been made before the course was
+    # cancelled, so the cancellation fee must be decided again.
     is_offline = share.arrived_minor and share.source is not MoneySource.PROVIDER
     if is_offline and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
         after.seats = with_fee_open(after)
@@ -144,7 +147,7 @@ def _credit(
 
 
 def _forward(
-    context: Context, body: RecordPayment, rest: ReceivedPayment, excluded: Container[int]
+    context: Context, body: RecordPayment, remainder: ReceivedPayment, excluded: Container[int]
 ) -> Decided:
     """Pay for the first unpaid transferred ticket, and continue until the money is used up.
 
@@ -152,13 +155,15 @@ def _forward(
     """
     origin = context.event_state.registrations[body.registration]
     assert origin is not None, "its payment was just recorded"
-    recipient, unpaid_minor = next(unpaid_recipients(context, origin, excluded), (origin, rest.arrived_minor))
-    share = replace_fields(rest, arrived_minor=min(rest.arrived_minor, unpaid_minor))
-    rest = replace_fields(rest, arrived_minor=rest.arrived_minor - share.arrived_minor)
+    recipient, unpaid_minor = next(
+        unpaid_recipients(context, origin, excluded), (origin, remainder.arrived_minor)
+    )
+    share = replace_fields(remainder, arrived_minor=min(remainder.arrived_minor, unpaid_minor))
+    remainder = replace_fields(remainder, arrived_minor=remainder.arrived_minor - share.arrived_minor)
     after = next_version(context, recipient, payment=payment_of(recipient))
     kind, reason = _credit(context, body, after, share, recipient.person)
-    then = partial(_forward, context, body, rest, excluded) if rest.arrived_minor else None
-    return by_device(body.device, Decided([context.fact(kind, after, reason=reason)], then=then))
+    next_step = partial(_forward, context, body, remainder, excluded) if remainder.arrived_minor else None
+    return by_device(body.device, Decided([context.fact(kind, after, reason=reason)], then=next_step))
 
 
 def reverse_payment(context: Context, body: ReversePayment) -> Decided:
@@ -172,10 +177,14 @@ def reverse_payment(context: Context, body: ReversePayment) -> Decided:
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
-    newest_first = [paid for paid in reversed(books.payments.values()) if body.payment in (UNSET, paid.id)]
+    newest_first = [
+        payment for payment in reversed(books.payments.values()) if body.payment in (UNSET, payment.id)
+    ]
     newest_first.sort(key=lambda payment: not body.reference or payment.reference != body.reference)
     available = books.refundable()
-    positions = [key for payment in newest_first for key in available if key.payment == payment.id]
+    positions = [
+        position for payment in newest_first for position in available if position.payment == payment.id
+    ]
     parts = books.withdraw(body.amount_minor, positions)
     if body.amount_minor <= 0 or sum(part.amount_minor for part in parts) < body.amount_minor:
         detail = f"{payment_of(after).paid_minor} is paid; {-body.amount_minor} is not"
@@ -199,7 +208,9 @@ def reverse_payment(context: Context, body: ReversePayment) -> Decided:
 def _forget_unused_payments(books: Bookkeeper) -> None:
     used = {position.payment for position in books.funds}
     used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
-    books.payments = {key: paid for key, paid in books.payments.items() if key in used or paid.arrived_minor}
+    books.payments = {
+        key: payment for key, payment in books.payments.items() if key in used or payment.arrived_minor
+    }
 
 
 def settle_account(context: Context, body: SettleAccount) -> Decided:
@@ -246,10 +257,10 @@ def question_payment(context: Context, body: QuestionPayment) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=PAYMENT_QUESTION))
 
 
-def _without_question(payment: Payment, answered: str) -> Payment:
+def _without_question(payment: Payment, question_id: str) -> Payment:
     questions = payment.questions or ()
-    if answered not in questions:
+    if question_id not in questions:
         return payment
     return replace(
-        payment, questions=tuple(question for question in questions if question != answered) or UNSET
+        payment, questions=tuple(question for question in questions if question != question_id) or UNSET
     )

@@ -60,7 +60,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
 
 
 def _release_refunded_buyers(after: Registration) -> None:
-    """Drop the lapsed prices of previous holders that were refunded, so the present holder is charged."""
+    """Forget previous holders' prices that were refunded, so that the current holder is charged instead."""
     if after.account is UNSET:
         return
     books = bookkeeper_of(after)
@@ -187,11 +187,11 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
     if body.arranged and index < len(body.arranged):
         ticket.arranged = body.arranged[index] or ticket.arranged
     if body.discounts:
-        moved = body.discounts[index]
+        discount = body.discounts[index]
         ticket.code, ticket.group_price, ticket.refunded_minor = (
-            moved.code,
-            moved.group_price,
-            moved.refunded_minor,
+            discount.code,
+            discount.group_price,
+            discount.refunded_minor,
         )
     return ticket
 

@@ -93,12 +93,12 @@ def decide_refund(context: Context, body: ReturnMoney) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
     if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
-    tickets, paid = after.seats, _paid_prices(after)
+    tickets_before, paid_before = after.seats, _paid_prices(after)
     apply_decision(event, after, body)
-    if is_cancelled and body.percent and (refunded := paid - _paid_prices(after)):
+    if is_cancelled and body.percent and (refunded := paid_before - _paid_prices(after)):
         _retain_rest_of_prices(context, after, refunded)
         settle(event, after)
-    elif after.seats == tickets:
+    elif after.seats == tickets_before:
         return accepted()
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=_reason(event, body, after)))
 
@@ -136,8 +136,10 @@ def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
         and series is not None
         and series.told is SeriesAnnouncement.REFUNDS
     )
-    organizer_sends = any(key.pot is Pot.OWED and not books.is_online(key) for key in books.funds)
-    return REFUND_OWED if organizer_sends and not is_announced else MONEY_RETURNS
+    needs_manual_refund = any(
+        position.pot is Pot.OWED and not books.is_online(position) for position in books.funds
+    )
+    return REFUND_OWED if needs_manual_refund and not is_announced else MONEY_RETURNS
 
 
 def refund_day(context: Context, body: RefundDay) -> Decided:
@@ -185,8 +187,10 @@ def _owed_online_minor(registration: Registration) -> int:
     books = bookkeeper_of(registration)
     return sum(
         amount_minor
-        for key, amount_minor in books.funds.items()
-        if key.pot is Pot.OWED and books.is_online(key) and books.payments[key.payment].payer == books.order
+        for position, amount_minor in books.funds.items()
+        if position.pot is Pot.OWED
+        and books.is_online(position)
+        and books.payments[position.payment].payer == books.order
     )
 
 
@@ -202,7 +206,11 @@ def begin_refund(context: Context, body: BeginRefund) -> Decided:
     positions = [position for position in books.refundable() if position.payment in body.payments]
     if body.owed_only:  # only the organizer asks a provider again for a refund that has failed
         may_retry = body.source is not MoneySource.PROVIDER
-        positions = [key for key in positions if key.pot is Pot.OWED and (may_retry or not key.refund)]
+        positions = [
+            position
+            for position in positions
+            if position.pot is Pot.OWED and (may_retry or not position.refund)
+        ]
     parts = _withdraw(context, after, books, body, positions)
     if isinstance(parts, Decided):
         return parts
@@ -285,17 +293,17 @@ def _claim_sent_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refun
     if body.status is not RefundStatus.FAILED or not candidates:
         return None
     recorded = min(candidates, key=lambda refund: refund.amount_minor)
-    failed = dict(in_turn(body.amount_minor, enumerate(part.amount_minor for part in recorded.parts)))
-    rest = tuple(
-        replace_fields(part, amount_minor=part.amount_minor - failed.get(index, 0))
+    failed_amounts = dict(in_turn(body.amount_minor, enumerate(part.amount_minor for part in recorded.parts)))
+    remaining_parts = tuple(
+        replace_fields(part, amount_minor=part.amount_minor - failed_amounts.get(index, 0))
         for index, part in enumerate(recorded.parts)
-        if part.amount_minor > failed.get(index, 0)
+        if part.amount_minor > failed_amounts.get(index, 0)
     )
     del books.refunds[recorded.id]
-    if rest:
-        books.refunds[recorded.id] = replace_fields(recorded, parts=rest)
+    if remaining_parts:
+        books.refunds[recorded.id] = replace_fields(recorded, parts=remaining_parts)
     parts = tuple(
-        replace_fields(recorded.parts[index], amount_minor=minor) for index, minor in failed.items()
+        replace_fields(recorded.parts[index], amount_minor=minor) for index, minor in failed_amounts.items()
     )
     books.refunds[new_id] = replace_fields(recorded, id=new_id, parts=parts)
     return books.refunds[new_id]
@@ -312,7 +320,9 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
     after = next_version(context, registration)
     books = bookkeeper_of(after)
     referenced_payments = [
-        paid.id for paid in books.payments.values() if body.reference and paid.reference == body.reference
+        payment.id
+        for payment in books.payments.values()
+        if body.reference and payment.reference == body.reference
     ]
     positions = books.refundable(referenced_payments)
     if body.only_seats is not UNSET:
@@ -323,7 +333,7 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
         positions = [
             position for position in positions if position.payment in (body.payments or referenced_payments)
         ]
-    if sending_minor := sum(minor for key, minor in books.funds.items() if key.pot is Pot.SENDING):
+    if sending_minor := sum(minor for position, minor in books.funds.items() if position.pot is Pot.SENDING):
         positions = [position for position in positions if position.pot in (Pot.OWED, Pot.UNDECIDED)]
         available_minor = sum(books.funds[position] for position in positions)
         if available_minor < body.amount_minor <= sum(books.funds.values()):
@@ -358,10 +368,10 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
     books = bookkeeper_of(after)
     if body.payment not in books.payments or min(body.withdrawn_minor, body.offset_minor) < 0:
         return refused(Refusal.PAYMENT_REFUSED, f"this is no chargeback of payment {body.payment}")
-    known = books.disputes.get(body.payment, Dispute(body.payment))
-    parts = known.parts
+    previous_dispute = books.disputes.get(body.payment, Dispute(body.payment))
+    parts = previous_dispute.parts
     # The offset has decreased: restore all of the earlier offset, and withdraw the new amount below.
-    if body.offset_minor < known.offset_minor:
+    if body.offset_minor < previous_dispute.offset_minor:
         charged = {ticket.number for ticket in after.seats if is_charged(after, ticket)}
         for part in parts:
             books.post(position_of(part), part.amount_minor)
@@ -374,11 +384,11 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
         for position in books.refundable()
         if position.payment == body.payment and (body.is_lost or position.pot in (Pot.OWED, Pot.UNDECIDED))
     ]
-    taken = books.withdraw(body.offset_minor - sum(part.amount_minor for part in parts), positions)
-    books.disputes[body.payment] = Dispute(body.payment, body.withdrawn_minor, parts + taken)
-    if books.disputes[body.payment] == known:
+    new_parts = books.withdraw(body.offset_minor - sum(part.amount_minor for part in parts), positions)
+    books.disputes[body.payment] = Dispute(body.payment, body.withdrawn_minor, parts + new_parts)
+    if books.disputes[body.payment] == previous_dispute:
         return accepted()
-    _adjust_fees(after, taken, waive=True)
+    _adjust_fees(after, new_parts, waive=True)
     return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, CHARGEBACK)
 
 
@@ -422,7 +432,9 @@ def _withdraw(
     """
     amount_minor = body.amount_minor
     if body.seat is not UNSET:
-        positions = sorted(positions, key=lambda key: key.pot is Pot.PRICE and key.seat != body.seat)
+        positions = sorted(
+            positions, key=lambda position: position.pot is Pot.PRICE and position.seat != body.seat
+        )
     available_minor = sum(books.funds[position] for position in positions)
     if not 0 < amount_minor <= available_minor:
         return refused(Refusal.PAYMENT_REFUSED, f"{available_minor} can be refunded; {amount_minor} cannot")
@@ -432,7 +444,7 @@ def _withdraw(
     after.account = books.account()
     _lower_fees(after, parts)
     if context.event.status is EventStatus.CANCELLED:
-        if isinstance(body, BeginRefund) or body.only_seats is UNSET:  # else the other tickets follow later
+        if isinstance(body, BeginRefund) or body.only_seats is UNSET:  # not a ticket-by-ticket refund
             _retain_rest_of_prices(context, after, {part.seat for part in parts if part.pot is Pot.PRICE})
     elif isinstance(body, BeginRefund) and body.external:
         _lower_refunded_prices(after, parts)

@@ -85,7 +85,7 @@ def register(context: Context, body: Register) -> Decided:
     submitted an application under that address.
     """
     if body.invitation is UNSET:
-        return by_device(body.device, _register(context, body, ()))
+        return by_device(body.device, _register(context, body, replaced=()))
     applications = [
         application
         for application in map(
@@ -98,10 +98,10 @@ def register(context: Context, body: Register) -> Decided:
     decided = _register(context, body, applications)
     if decided.refusal is not None:
         return decided
-    ended = [next_version(context, order, status=RegistrationStatus.CANCELLED) for order in applications]
+    cancelled = [next_version(context, order, status=RegistrationStatus.CANCELLED) for order in applications]
     kind = FactKind.REGISTRATION_CANCELLED
     return accepted(
-        *decided.facts, *(context.fact(kind, order, reason=APPLICATION_REPLACED) for order in ended)
+        *decided.facts, *(context.fact(kind, order, reason=APPLICATION_REPLACED) for order in cancelled)
     )
 
 
@@ -109,15 +109,15 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
     # A pass visit or a rebooked order (`body.order`) may use any price step that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
-        steps = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
-        body = body if steps == body.categories else replace(body, categories=steps, prices=UNSET)
+        type_keys = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
+        body = body if type_keys == body.categories else replace(body, categories=type_keys, prices=UNSET)
     slot_refusal = None
     if context.event_state.has_slots or body.slots is not UNSET:
-        timed = with_chosen_slots(context, body)
-        body, slot_refusal = (body, timed) if isinstance(timed, Decided) else (timed, None)
-    closed = closed_refusal(context)
+        with_slots = with_chosen_slots(context, body)
+        body, slot_refusal = (body, with_slots) if isinstance(with_slots, Decided) else (with_slots, None)
+    sale_refusal = closed_refusal(context)
     refusal = (
-        (None if closed and _is_added_while_closed(context, body) else closed)
+        (None if sale_refusal and _is_added_while_closed(context, body) else sale_refusal)
         or code_refusal(context, body)
         or invitation_refusal(context, body)
         or form_refusal(context, body.form_version)
@@ -179,8 +179,10 @@ def _receive_total(context: Context, registration: Registration, source: MoneySo
     total_minor = registration.total_minor()
     if total_minor:
         registration.payment = payment_of(registration)
-        books, identity = bookkeeper_of(registration), payment_id(context.envelope.id)
-        books.receive(ReceivedPayment(identity, books.order, source, "", context.now_ms, "", total_minor))
+        books, new_payment_id = bookkeeper_of(registration), payment_id(context.envelope.id)
+        books.receive(
+            ReceivedPayment(new_payment_id, books.order, source, "", context.now_ms, "", total_minor)
+        )
         registration.account = books.account()
 
 
@@ -274,15 +276,15 @@ def _limit_unpaid(context: Context, body: Register, registration: Registration) 
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or payment is UNSET:
         return None
-    priced = priced_tickets(registration)
-    if refusal := mailbox_refusal(context, origin.mailbox, priced):
+    priced_count = priced_tickets(registration)
+    if refusal := mailbox_refusal(context, origin.mailbox, priced_count):
         return refusal
     can_confirm_quickly = payment.method is PaymentMethod.ONLINE or (
         body.verifiable is True and body.booking is UNSET
     )
-    if can_confirm_quickly and exceeds_network_share(context, origin, priced):
+    if can_confirm_quickly and exceeds_network_share(context, origin, priced_count):
         registration.origin = replace(origin, provisional=True)
-    return network_refusal(context, origin, priced, provisional=can_confirm_quickly)
+    return network_refusal(context, origin, priced_count, provisional=can_confirm_quickly)
 
 
 def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
@@ -308,7 +310,7 @@ def _bank_transfer_refusal(context: Context, body: Register, registration: Regis
 
 def _record_refusal(context: Context, body: Register, refusal: Decided) -> Decided:
     """Return the refusal together with a fact that records the refused registration."""
-    registration = _new_registration(context, body, RegistrationStatus.REFUSED, ())
+    registration = _new_registration(context, body, RegistrationStatus.REFUSED, tickets=())
     fact = context.fact(FactKind.REGISTRATION_REFUSED, registration, reason=refusal.refusal)
     return Decided([fact], refusal.refusal, refusal.detail)
 
@@ -369,14 +371,14 @@ def _apply_arrangement(
     An amount that was paid elsewhere is recorded in full, even if it exceeds the prices.
     """
     covered = {ticket.number: ticket.price_minor for ticket in tickets}
-    is_total = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
-    if stated_minor and is_total and any(covered.values()) and context.has(Fix.ONE_ADMISSION):
+    covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
+    if stated_minor and covers_everything and any(covered.values()) and context.has(Fix.ONE_ADMISSION):
         covered = spread(stated_minor, covered)
     elif arrangement is Arrangement.PAY_LATER:
         covered = dict(in_turn(stated_minor, covered.items()))
     for ticket in tickets:
         ticket.arranged = Arranged(arrangement, covered.get(ticket.number, 0))
-        ticket.price_minor = 0 if is_total else ticket.price_minor - ticket.covered_minor
+        ticket.price_minor = 0 if covers_everything else ticket.price_minor - ticket.covered_minor
 
 
 def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
@@ -395,9 +397,11 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
             tickets[-1].donation = True
         has_group = has_group or ticket_type.admits > 1
     # A group's first ticket carries the whole price; the others refer to it in `part_of`.
-    for index, first in enumerate(first_seats(context.event.spec, body.categories) if has_group else ()):
-        if first != index:
-            tickets[index].part_of, tickets[index].price_minor = tickets[first].number, 0
+    for index, leader_index in enumerate(
+        first_seats(context.event.spec, body.categories) if has_group else ()
+    ):
+        if leader_index != index:
+            tickets[index].part_of, tickets[index].price_minor = tickets[leader_index].number, 0
     if body.slots is not UNSET:
         for index, ticket in enumerate(tickets):
             ticket.slot = ordered_slot(body, index)
@@ -444,21 +448,24 @@ def _apply_discounts(
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
         for ticket, *addons in attendees
     ]
-    spec, applied = context.event.spec, None
+    spec, applied_code = context.event.spec, None
     if code is not None:
         uses_left = (
             None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
         )
-        applied = AppliedCode(code, uses_left)
-    lines = price_lines(spec, choices, applied, context.now_ms)
-    stated = dict(enumerate(body.prices)) if body.prices and states_prices(context, body) else {}
-    is_explicit = context.has(Fix.ONE_ADMISSION) and body.visit is UNSET
+        applied_code = AppliedCode(code, uses_left)
+    lines = price_lines(spec, choices, applied_code, context.now_ms)
+    stated_prices = dict(enumerate(body.prices)) if body.prices and states_prices(context, body) else {}
+    uses_stated_prices = context.has(Fix.ONE_ADMISSION) and body.visit is UNSET
     for ticket, line in zip((ticket for tickets in attendees for ticket in tickets), lines, strict=True):
         if code is not None and line.uses_code:
             ticket.code = code.hash
         list_minor = (spec.ticket_type(ticket.category) or line.category).price_minor
-        if is_explicit:
-            keeps_price = ticket.addon is UNSET and stated.get(line.ticket) not in (None, line.price_minor)
+        if uses_stated_prices:
+            keeps_price = ticket.addon is UNSET and stated_prices.get(line.ticket) not in (
+                None,
+                line.price_minor,
+            )
             ticket.list_minor = list_minor if spec.prorated else UNSET
         else:
             keeps_price = not line.uses_code and ticket.price_minor != list_minor

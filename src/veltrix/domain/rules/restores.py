@@ -45,6 +45,8 @@ def ticket_numbers_to_skip(since_ms: int, restored_ms: int, skipped_before: int)
 
     The number grows with time, so a second restore of the same backup also skips the sales after the first.
     """
-    by_time = max(0, restored_ms - since_ms) * limits.RESTORE_SKIPPED_SEATS_PER_S // 1000
-    room = max(0, limits.RESTORE_SKIPPED_SEATS_MAX - limits.RESTORE_SKIPPED_SEATS_MIN - skipped_before)
-    return limits.RESTORE_SKIPPED_SEATS_MIN + min(by_time, room)
+    max_sold = max(0, restored_ms - since_ms) * limits.RESTORE_SKIPPED_SEATS_PER_S // 1000
+    remaining_allowance = max(
+        0, limits.RESTORE_SKIPPED_SEATS_MAX - limits.RESTORE_SKIPPED_SEATS_MIN - skipped_before
+    )
+    return limits.RESTORE_SKIPPED_SEATS_MIN + min(max_sold, remaining_allowance)

@@ -47,4 +47,7 @@ class RuleSet:
     preceding: Callable[[EventState, Command], Sequence[Command]] | None = None
     """Returns the commands to decide before a given command, as if they had arrived first."""
     ends_lapsed: bool = False
-    """Whether `promotions` also cancels lapsed tickets, and so may have work merely because time passed."""
+    """Whether `promotions` also cancels waitlisted tickets whose days or time slot are over.
+
+    If so, it can produce facts merely because time has passed.
+    """

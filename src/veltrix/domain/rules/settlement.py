@@ -108,26 +108,26 @@ def waive_shortfall(after: Registration) -> None:
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
     """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
     # `readmit` checks and reprices the tickets in place, so it is given a copy.
-    event, trial = context.event, registration.following(context.now_ms)
-    trial.status = RegistrationStatus.CONFIRMED
-    priced = trial if context.has(Fix.ONE_ADMISSION) else registration
+    event, candidate = context.event, registration.following(context.now_ms)
+    candidate.status = RegistrationStatus.CONFIRMED
+    priced = candidate if context.has(Fix.ONE_ADMISSION) else registration
     return (
         registration.status is RegistrationStatus.EXPIRED
         and person == registration.person
         and registration.visit is UNSET  # on expiry, the visit was returned to its pass
         and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
         and context.now_ms < event.spec.ends_ms()
-        and readmit(context, trial, SalesChannel.RESERVATION) is None
+        and readmit(context, candidate, SalesChannel.RESERVATION) is None
         and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets())
-        and can_seat(context.event_state, context.event_state.need_of(trial.ticket_kinds()))
+        and can_seat(context.event_state, context.event_state.need_of(candidate.ticket_kinds()))
     )
 
 
 def _reinstate(context: Context, after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
     if after.account is not UNSET:
-        # Make other payers' money, whose refund is still undecided, available again. Number 0 means no
-        # ticket.
+        # Make other payers' money, whose refund is still undecided, available again. Money that is not for an
+        # active ticket gets ticket number 0.
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
         for part in after.account.undecided_of_others({ticket.number for ticket in after.active_tickets()}):
             position, ticket_number = position_of(part), part.seat if part.seat in tickets else 0

@@ -112,14 +112,14 @@ _STEPS: Final[Steps] = {
 def rules_of(version: int) -> RuleSet:
     """Build the rule set of a rules version, omitting commands that were introduced later."""
     steps = {kind: step for kind, step in _STEPS.items() if NEW_COMMANDS.get(kind, BASE_RULES) <= version}
-    ends_lapsed = version >= Fix.ONE_ADMISSION.since
+    cancels_lapsed_tickets = version >= Fix.ONE_ADMISSION.since
     return RuleSet(
         steps,
-        granting.promotions if ends_lapsed else waitlist_promotion.promotions,
+        granting.promotions if cancels_lapsed_tickets else waitlist_promotion.promotions,
         partial(posting.complete_fact, version),
         limits,
         preceding=rescheduling.pending_commands,
-        ends_lapsed=ends_lapsed,
+        ends_lapsed=cancels_lapsed_tickets,
     )
 
 

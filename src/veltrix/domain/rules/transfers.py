@@ -201,11 +201,11 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     )
 
 
-def _received_ticket(ticket: Ticket, number: int, ticket_number: int) -> Ticket:
-    addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=ticket_number)
+def _received_ticket(ticket: Ticket, new_number: int, parent_number: int) -> Ticket:
+    addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=parent_number)
     return replace(
         ticket,
-        number=number,
+        number=new_number,
         holder=1,
         holder_skips=UNSET,
         renewed=UNSET,
@@ -297,15 +297,15 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
             return refusal
     after = _with_new_contact(context, body, registration)
     event, entry = context.event_state, registration.entry
-    is_list_open = event.event.has_pending_draw and event.event.draw is None
-    if is_list_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
+    is_draw_open = event.event.has_pending_draw and event.event.draw is None
+    if is_draw_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
         if body.mailbox in event.entries.mailboxes:
             return refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
         after.entry = replace(entry, mailbox=body.mailbox)
     # Record that the new holder version belongs to the same person.
     after.corrected = (*(registration.corrected or ()), after.holder)
-    is_obsolete = body.follows and has_passed(context.event, context.now_ms)
-    mailed = [] if is_obsolete else registration.mailed_tickets()
+    needs_no_new_codes = body.follows and has_passed(context.event, context.now_ms)
+    mailed = [] if needs_no_new_codes else registration.mailed_tickets()
     after.seats = tuple(_corrected_ticket(context, ticket, mailed) for ticket in registration.seats)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ADDRESS_CORRECTED)
     fact.previous = registration

@@ -212,8 +212,8 @@ def parse_sections(lines: Iterable[str]) -> list[Section]:
 
 class _Parser:
     def __init__(self) -> None:
-        self._rows: dict[str, dict[str, Row]] = {}
-        self._best: dict[str, tuple[str, int]] = {}
+        self._rows: dict[str, dict[str, Row]] = {}  # by section name and row name
+        self._best: dict[str, tuple[str, int]] = {}  # row name and line number, by section
         self._section, self._pool = "", DEFAULT_POOL
         self._line = self._row_count = self._cell_count = 0
 
@@ -268,15 +268,15 @@ class _Parser:
 
     def _cells(self, row: str, text: str) -> tuple[Seat | None, ...]:
         cells: list[Seat | None] = []
-        area = self._pool
+        current_pool = self._pool
         for word in text.replace(",", " ").split() or [""]:
             if set(word) == {"_"}:
                 cells += [None] * len(word)
-            elif named := _POOL.fullmatch(word.lower()):
-                area = named[1]
+            elif pool_match := _POOL.fullmatch(word.lower()):
+                current_pool = pool_match[1]
             elif seats := _SEATS.fullmatch(word):
                 kind = SeatKind(seats["kind"].lower())
-                pool = WHEELCHAIR_POOL if kind in WHEELCHAIR_KINDS else area
+                pool = WHEELCHAIR_POOL if kind in WHEELCHAIR_KINDS else current_pool
                 cells += [
                     Seat(self._section, row, number, pool, kind) for number in _expand(seats["numbers"])
                 ]

@@ -21,7 +21,7 @@ from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall
 _ROW_COST: Final = 4
 _SECTION_COST: Final = 200
 _LONE_SEAT_COST: Final = 12
-"""The cost of each free seat that a group leaves without a free neighbour."""
+"""The cost of each free seat that a run leaves without a free neighbour."""
 
 
 class _Group(NamedTuple):
@@ -43,13 +43,13 @@ class Occupancy:
         self.taken: set[str] = set()
         self._free = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
         self._widths = [len(row.cells) for row in hall.rows]
-        self._depths: list[int] = []
+        self._depths: list[int] = []  # each row's distance from the first row, as a cost
         costs: list[int] = []
-        for number, section in enumerate(hall.sections):
-            best = next((index for index, row in enumerate(section.rows) if row.name == section.best), 0)
+        for section_index, section in enumerate(hall.sections):
+            best_row = next((index for index, row in enumerate(section.rows) if row.name == section.best), 0)
             for index in range(len(section.rows)):
-                self._depths.append(_ROW_COST * len(costs) + _SECTION_COST * number)
-                costs.append(_ROW_COST * abs(index - best))
+                self._depths.append(_ROW_COST * len(costs) + _SECTION_COST * section_index)
+                costs.append(_ROW_COST * abs(index - best_row))
         self._best_rows = {
             pool: sorted((costs[row], row) for row in rows) for pool, rows in self._free.items()
         }
@@ -86,30 +86,33 @@ class Occupancy:
         """Return a seat key for each ticket, without marking the seats as taken.
 
         `pools` and `wishes` give each ticket's pool and requested seat. `near` lists the seats that the party
-        already has. Tickets with the same value in `firsts` form a group ticket, and are seated together
+        already has. Tickets with the same value in `group_ids` form a group ticket, and sit together
         before single tickets. Wheelchair spaces are chosen first, and other seats close to them. Raises
         `ValueError` if a pool has too few free seats.
         """
-        places, chosen = self.hall.places, dict[int, str]()
-        valid_wishes = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in places}
-        seated = [key for key in near if key in places]
-        groups = [first if firsts.count(first) > 1 else None for first in firsts]
-        parts = list(zip_longest(pools, groups))
+        positions, chosen = self.hall.places, dict[int, str]()
+        valid_requests = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in positions}
+        seated = [key for key in near if key in positions]
+        groups = [group_id if firsts.count(group_id) > 1 else None for group_id in firsts]
+        batches = list(zip_longest(pools, groups))
+        # Tickets with the same (pool, group) are seated together: wheelchair spaces first, then groups.
         for pool, group in sorted(
-            dict.fromkeys(parts), key=lambda part: (part[0] != WHEELCHAIR_POOL, part[1] is None)
+            dict.fromkeys(batches), key=lambda batch: (batch[0] != WHEELCHAIR_POOL, batch[1] is None)
         ):
-            tickets = [ticket for ticket, part in enumerate(parts) if part == (pool, group)]
+            tickets = [ticket for ticket, batch in enumerate(batches) if batch == (pool, group)]
             party = [*seated, *chosen.values()]
             anchor = self._span(party) if party else None
-            if wished := {ticket: valid_wishes[ticket] for ticket in tickets if ticket in valid_wishes}:
-                anchor, party = self._span(list(wished.values())), []
-                available = {key for key in wished.values() if self.hall.offers(key, pool)} - self.taken
-                if len(available.difference(chosen.values())) == len(wished):
-                    chosen.update(wished)
-                    party = list(wished.values())
-                    tickets = [ticket for ticket in tickets if ticket not in wished]
+            if requested := {
+                ticket: valid_requests[ticket] for ticket in tickets if ticket in valid_requests
+            }:
+                anchor, party = self._span(list(requested.values())), []
+                available = {key for key in requested.values() if self.hall.offers(key, pool)} - self.taken
+                if len(available.difference(chosen.values())) == len(requested):
+                    chosen.update(requested)
+                    party = list(requested.values())
+                    tickets = [ticket for ticket in tickets if ticket not in requested]
             free, size = self._free[pool].copy(), len(tickets)
-            for row, position in (places[key] for key in chosen.values() if self.hall.offers(key, pool)):
+            for row, position in (positions[key] for key in chosen.values() if self.hall.offers(key, pool)):
                 free[row] &= ~(1 << position)
             while tickets:
                 if at_table := self._at_one_table(free, len(tickets), anchor):
@@ -149,9 +152,9 @@ class Occupancy:
         companions = (self.hall.companion_of(self.hall.spots[key]) for key in party)
         for key in (*party, *(seat.key for seat in companions if seat)):
             row, position = self.hall.places[key]
-            for group in _Group(row, position + 1, size), _Group(row, position - size, size):
-                if group.start >= 0 and free.get(row, 0) & group.mask == group.mask:
-                    return group
+            for run in _Group(row, position + 1, size), _Group(row, position - size, size):
+                if run.start >= 0 and free.get(row, 0) & run.mask == run.mask:
+                    return run
         return None
 
     def _span(self, keys: list[str]) -> _Group:
@@ -161,7 +164,7 @@ class Occupancy:
         return _Group(places[0][0], min(positions), max(positions) - min(positions) + 1)
 
     def _next_part(
-        self, pool: str, free: dict[int, int], party: int, max_size: int, anchor: _Group | None
+        self, pool: str, free: dict[int, int], party_size: int, max_size: int, anchor: _Group | None
     ) -> tuple[_Group, int]:
         """Return the seats for the next part of a party, and the largest size that fits.
 
@@ -169,28 +172,34 @@ class Occupancy:
         """
         rows, middle = self._best_rows[pool], 0
         if anchor is not None:
-            depths, depth = self._depths, self._depths[anchor.row]
-            rows = sorted([(abs(depths[row] - depth), row) for row, mask in free.items() if mask])
+            distances, anchor_distance = self._depths, self._depths[anchor.row]
+            rows = sorted(
+                [(abs(distances[row] - anchor_distance), row) for row, mask in free.items() if mask]
+            )
             middle = 2 * anchor.start + anchor.size - self._widths[anchor.row]
-        for size in range(min(party, max_size), 0, -1):
-            group = self._cheapest(free, rows, middle, size)
-            if group is None:
+        for size in range(min(party_size, max_size), 0, -1):
+            run = self._cheapest(free, rows, middle, size)
+            if run is None:
                 continue
-            if size == party - 1 and size > 2 and (smaller := self._cheapest(free, rows, middle, size - 1)):
-                rest = free | {smaller.row: free[smaller.row] & ~smaller.mask}
-                group = smaller if self._cheapest(rest, rows, middle, 2) else group
-            return group, size
+            if (
+                size == party_size - 1
+                and size > 2
+                and (smaller := self._cheapest(free, rows, middle, size - 1))
+            ):
+                remaining_free = free | {smaller.row: free[smaller.row] & ~smaller.mask}
+                run = smaller if self._cheapest(remaining_free, rows, middle, 2) else run
+            return run, size
         raise ValueError(f"pool {pool!r} has too few free spots")
 
     def _cheapest(
         self, free: dict[int, int], rows: list[tuple[int, int]], middle: int, size: int
     ) -> _Group | None:
-        """Return the cheapest group of `size` adjacent free seats, if any.
+        """Return the cheapest run of `size` adjacent free seats, if any.
 
         `rows` holds sorted (cost, index) pairs, and `middle` is the target position in half seats from a
         row's middle.
         """
-        best = None
+        best = None  # (total cost, row, start); `row_best` is (cost within the row, start)
         for row_cost, row in rows:
             if best is not None and row_cost > best[0]:
                 break
@@ -205,15 +214,17 @@ class Occupancy:
 
 @lru_cache(maxsize=limits.ROW_SEARCHES_CACHED)
 def _cheapest_in_row(free: int, size: int, target: int) -> tuple[int, int] | None:
-    """The cost and the first position of a row's cheapest group. `target` is twice the ideal position."""
-    starts = free
+    """The cost and the first position of a row's cheapest run. `target` is twice the ideal position."""
+    starts = free  # after the loop, bit n is set if `size` seats are free from position n
     for shift in range(1, size):
         starts &= free >> shift
         if not starts:
             return None
+    # Bit n is set if a run from position n would leave a single free seat on that side.
     lone_left, lone_right = free << 1 & ~(free << 2), free >> size & ~(free >> size + 1)
     up_to_target = (1 << max(0, target // 2 + 1)) - 1
     candidates = []
+    # The three masks select the starts that leave zero, one and two single seats.
     for lone_seats, mask in enumerate(
         (~(lone_left | lone_right), lone_left ^ lone_right, lone_left & lone_right)
     ):

@@ -24,7 +24,7 @@ def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec
     old_hall = (hall_of(before) if before else None) or hall
     capacities = {pool.key: 0 if pool.key in old_hall.capacities else pool.capacity for pool in spec.pools}
     if len(capacities) < len(spec.pools):
-        return spec  # a repeated key is reported too
+        return spec  # validation reports the duplicate pool key
     return replace(spec, pools=tuple(PoolSpec(*pool) for pool in (capacities | hall.capacities).items()))
 
 
@@ -45,17 +45,19 @@ def check_hall(spec: EventSpec) -> Iterator[Fault]:
 
 
 def check_taken_seats(
-    old: EventSpec, new: EventSpec, seats: Collection[str], taken: Mapping[str, int]
+    old: EventSpec, new: EventSpec, taken_seats: Collection[str], taken_by_pool: Mapping[str, int]
 ) -> list[Fault]:
     """Check that every taken seat stays in its pool, and that no pool with sales gains reserved seating."""
     if old.hall == new.hall:
         return []
     before, after = hall_of(old) or Hall(()), hall_of(new) or Hall(())
-    if seat := _first_removed_seat(before, after, seats):
+    if seat := _first_removed_seat(before, after, taken_seats):
         row = f"{seat.row} ({seat.section})" if seat.section else seat.row
         return [Fault("hall", "hall_seat_taken", {"row": row, "given": seat.number})]
-    gained = (pool for pool in after.capacities if pool not in before.capacities and taken.get(pool))
-    return [Fault("hall", "hall_after_sale", {"given": pool}) for pool in gained]
+    newly_seated_pools = (
+        pool for pool in after.capacities if pool not in before.capacities and taken_by_pool.get(pool)
+    )
+    return [Fault("hall", "hall_after_sale", {"given": pool}) for pool in newly_seated_pools]
 
 
 def _first_removed_seat(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:

@@ -23,7 +23,7 @@ def write_hall(sections: Iterable[Section]) -> str:
                 lines.append(f"[{pool}]")
                 current_pool = pool
             mark = TABLE_MARK if is_table else ""
-            names = _ranges([row.name.removeprefix(mark) for row in rows], (1, -1))
+            names = _ranges([row.name.removeprefix(mark) for row in rows], steps=(1, -1))
             lines.append(f"{', '.join(mark + name for name in names)}: {seats}")
     return "\n".join(lines).lstrip() + "\n"
 
@@ -38,11 +38,13 @@ def _write_cells(row: Row) -> tuple[str, str]:
         if pool_and_kind is None:
             words.append("_" * len(list(cells)))
             continue
-        area, kind = pool_and_kind
-        if area != pool and kind not in WHEELCHAIR_KINDS:
-            words.append(f"[{area}]")
-            pool = area
-        words += [text + kind for text in _ranges([seat.number for seat in cells if seat], (1, -1, 2, -2))]
+        seat_pool, kind = pool_and_kind
+        if seat_pool != pool and kind not in WHEELCHAIR_KINDS:
+            words.append(f"[{seat_pool}]")
+            pool = seat_pool
+        words += [
+            text + kind for text in _ranges([seat.number for seat in cells if seat], steps=(1, -1, 2, -2))
+        ]
     return first_pool, " ".join(words)
 
 

@@ -22,17 +22,21 @@ def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
     cancelled = {day.key for day in spec.days if day.cancelled}
     remaining = {pool.key: pool for pool in spec.pools if pool.key not in cancelled}
 
-    def lifted(pool: PoolSpec) -> PoolSpec:
-        largest = {
-            max(others, key=lambda other: other.capacity)
+    def with_raised_capacity(pool: PoolSpec) -> PoolSpec:
+        """Give the pool room for the largest other pool of each ticket type that uses it."""
+        largest_pools = {
+            max(other_pools, key=lambda other: other.capacity)
             for ticket_type in spec.categories
             if pool.key in ticket_type.pools
-            if (others := [remaining[key] for key in ticket_type.pools if key in remaining])
+            if (other_pools := [remaining[key] for key in ticket_type.pools if key in remaining])
         }
-        needed = min(sum(other.capacity for other in largest), limits.CAPACITY_MAX)
+        needed = min(sum(other.capacity for other in largest_pools), limits.CAPACITY_MAX)
         return replace(pool, capacity=max(pool.capacity, needed))
 
-    return replace(spec, pools=tuple(lifted(pool) if pool.key in cancelled else pool for pool in spec.pools))
+    return replace(
+        spec,
+        pools=tuple(with_raised_capacity(pool) if pool.key in cancelled else pool for pool in spec.pools),
+    )
 
 
 def tickets_on_cancelled_days(spec: EventSpec, registration: Registration) -> set[int]:

@@ -32,7 +32,7 @@ def extended_to_last_slot(spec: EventSpec) -> EventSpec:
     if not spec.slot_rows:
         return spec
     if not spec.days:
-        return replace(spec, ends_local=_last_end(spec, spec, None))
+        return replace(spec, ends_local=_last_end(spec, period=spec, day=None))
     ends = {day.key: _last_end(spec, day, day.key) for day in spec.days}
     for day, following in pairwise(spec.scheduled_days()):
         ends[day.key] = min(ends[day.key], following.starts_local)
@@ -62,13 +62,13 @@ def has_only_slots(spec: EventSpec) -> bool:
 
 
 def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Move the start to a newly added earlier slot, if the event consists only of slots.
+    """Move the event's start to a newly added earlier slot, if all tickets are valid only for their slots.
 
-    Other events keep their start, which a slot for setting up must not change. A series sets the starts of
-    its dates itself.
+    Other events keep their start, because an early slot, such as a set-up shift, does not change when
+    visitors come. So do the occurrences of a series, whose starts the series sets.
     """
     old_ms, new_ms = (
-        min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(version, None))])
+        min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(version, day=None))])
         for version in (before, spec)
     )
     if (
@@ -86,17 +86,25 @@ def with_kept_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
 
     If the row no longer has all its previous times, it counts as moved instead.
     """
-    references = reference_slots(before)
+    old_first_slots = reference_slots(before)
 
     def renumbered(item: ProgrammeItem) -> ProgrammeItem:
-        if (row := item.slots) is None or (old := references.get(row.key)) is None:
+        if (row := item.slots) is None or (old_slot := old_first_slots.get(row.key)) is None:
             return item
-        row = replace(row, numbering=old.row.numbering)
-        (new,) = item_slots(spec, replace(item, slots=row), (1,))
-        added, rest_ms = divmod(old.starts_ms - new.starts_ms, new.ends_ms - new.starts_ms)
-        if 0 < added <= row.count - old.row.count and not rest_ms and row.minutes == old.row.minutes:
-            first = old.row.count + 1
-            row = replace(row, numbering=(*range(first, first + added), *old.row.numbers()))
+        row = replace(row, numbering=old_slot.row.numbering)
+        (new_slot,) = item_slots(spec, replace(item, slots=row), numbers=(1,))
+        added_count, rest_ms = divmod(
+            old_slot.starts_ms - new_slot.starts_ms, new_slot.ends_ms - new_slot.starts_ms
+        )
+        if (
+            0 < added_count <= row.count - old_slot.row.count
+            and not rest_ms
+            and row.minutes == old_slot.row.minutes
+        ):
+            next_number = old_slot.row.count + 1
+            row = replace(
+                row, numbering=(*range(next_number, next_number + added_count), *old_slot.row.numbers())
+            )
         return replace(item, slots=row)
 
     return replace(spec, programme=tuple(map(renumbered, spec.programme)))

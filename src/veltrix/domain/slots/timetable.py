@@ -70,7 +70,9 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
     if (row := item.slots) is None:
         return []
     day, slot_date = spec.day(row.day), item_date(spec, item)
-    is_off = bool(day and day.cancelled) or bool(row.weekdays and slot_date.isoweekday() not in row.weekdays)
+    is_row_closed = bool(day and day.cancelled) or bool(
+        row.weekdays and slot_date.isoweekday() not in row.weekdays
+    )
     first_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
     length_ms = row.minutes * _MINUTE_MS
     positions = [(row.position(number), number) for number in numbers] or enumerate(row.numbers())
@@ -82,7 +84,7 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
             number,
             first_ms + position * length_ms,
             first_ms + (position + 1) * length_ms,
-            is_off or number in row.closed,
+            is_row_closed or number in row.closed,
         )
         for position, number in positions
     ]
@@ -95,9 +97,7 @@ def item_period(spec: EventSpec, item: ProgrammeItem) -> Day:
 
 
 def is_night(clock: str, starts_local: str) -> bool:
-    """Return whether the time `clock` (HH:MM) falls after midnight for a day that begins at
-    `starts_local`.
-    """
+    """Whether the time `clock` (HH:MM) is in the night after a day that begins at `starts_local`."""
     return clock < min(MORNING, starts_local[11:16])
 
 
@@ -125,7 +125,7 @@ def pool_capacities(spec: EventSpec) -> dict[str, int]:
 
 def reference_slots(spec: EventSpec) -> dict[str, Slot]:
     """Slot 1 of each row, by the row's key. The times of the other slots follow from it."""
-    return {slot.row.key: slot for item in spec.programme for slot in item_slots(spec, item, (1,))}
+    return {slot.row.key: slot for item in spec.programme for slot in item_slots(spec, item, numbers=(1,))}
 
 
 def moved_rows(before: EventSpec, after: EventSpec) -> list[str]:

@@ -1,11 +1,12 @@
 """Validates an event's specification, and changes to it.
 
-Each `Fault` has a field path, an error code and the parameters of its message. The HTTP API validates first,
-to report all faults at once. The rules validate again when the command is decided, because only then is the
-current state known.
+Each `Fault` has a field path, an error code and the parameters of its message: `given` is the invalid value,
+and `least` and `most` are bounds. The HTTP API validates first, to report all faults at once. The rules
+validate again when the command is decided, because only then is the current state known.
 
 In the specification, `categories` are ticket types, `card` holds the terms of a multi-visit pass, a pool is a
-capacity shared by ticket types, and `after` names the previous price step of a ticket type.
+capacity shared by ticket types, and `after` names the previous price step of a ticket type. Tax rates and
+access codes' percentage discounts are in basis points, so 10,000 is 100%.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX)
         *_check_invitations(spec),
         *_check_draw(spec),
         *check_admits(spec),
-        # Released rules fix which of the earlier settings are checked, and in which order.
+        # Older settings are checked above, in an order that replaying old decisions depends on.
         *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
     ]
 
@@ -101,8 +102,8 @@ def check_change(
         return faults
     rows = {row.key: row for row in new.slot_rows}
     for row in old.slot_rows:
-        kept = rows.get(row.key)
-        if kept is None or kept.count < row.count or new.is_addon_row(kept) != old.is_addon_row(row):
+        new_row = rows.get(row.key)
+        if new_row is None or new_row.count < row.count or new.is_addon_row(new_row) != old.is_addon_row(row):
             faults.append(Fault("programme", "slots_missing", {"given": row.key}))
     pools = {pool.key for pool in new.pools}
     faults.extend(
@@ -243,7 +244,7 @@ def _check_window(name: str, window: Window) -> Iterator[Fault]:
         yield Fault(name, "window_reversed")
 
 
-def _check_capacity(spec: EventSpec, pools_most: int) -> Iterator[Fault]:
+def _check_capacity(spec: EventSpec, max_pools: int) -> Iterator[Fault]:
     if not 1 <= len(spec.pools) <= limits.POOLS_MAX:
         yield Fault("pools", "entries_out_of_range", {"count": len(spec.pools), "most": limits.POOLS_MAX})
     keys = {pool.key for pool in spec.pools}
@@ -267,19 +268,19 @@ def _check_capacity(spec: EventSpec, pools_most: int) -> Iterator[Fault]:
     if len({ticket_type.key for ticket_type in spec.categories}) != len(spec.categories):
         yield Fault("categories", "category_twice")
     for ticket_type in spec.categories:
-        yield from _check_ticket_type(ticket_type, keys, pools_most)
+        yield from _check_ticket_type(ticket_type, keys, max_pools)
 
 
-def _check_ticket_type(ticket_type: TicketType, pools: set[str], pools_most: int) -> Iterator[Fault]:
+def _check_ticket_type(ticket_type: TicketType, pools: set[str], max_pools: int) -> Iterator[Fault]:
     name = f"categories.{ticket_type.key}"
     if not _KEY.fullmatch(ticket_type.key):
         yield Fault("categories", "invalid_key", {"given": ticket_type.key})
     yield from _check_text(f"{name}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
-    if ticket_type.admits and not 1 <= len(ticket_type.pools) <= pools_most:
+    if ticket_type.admits and not 1 <= len(ticket_type.pools) <= max_pools:
         yield Fault(
             f"{name}.pools",
             "pools_of_category",
-            {"count": len(ticket_type.pools), "most": pools_most},
+            {"count": len(ticket_type.pools), "most": max_pools},
         )
     if len(set(ticket_type.pools)) != len(ticket_type.pools):
         yield Fault(f"{name}.pools", "pool_named_twice")
@@ -561,7 +562,7 @@ def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
 
 
 def _check_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
-    """Validate the tax parts, which must not exceed the price, and the ticket's worth."""
+    """Validate the tax parts, which must not exceed the price, and `worth_minor`, the non-donation value."""
     parts, maximum, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
     if len(parts) > maximum:
         yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": maximum})

@@ -110,9 +110,9 @@ def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) 
             books.charge(Claim(ticket.number, order, Pot.PRICE), ticket.price_minor)
         books.charge(Claim(ticket.number, order, Pot.FEE), ticket.fee_minor)
     if registration.payment is not UNSET:
-        held = _add_payments(books, registration)
-        undecided, owed = _refundable(registration, held)
-        _allocate_payments(books, registration, held - undecided - owed, owed)
+        balances = _add_payments(books, registration)
+        undecided, owed = _refundable(registration, balances)
+        _allocate_payments(books, registration, balances - undecided - owed, owed)
         _add_refundable(books, registration, order, undecided, owed)
     return books.account()
 
@@ -160,7 +160,7 @@ def order_of_invoice(registration: Registration, invoice: Invoice) -> str:
     if invoice.order is not UNSET:
         return invoice.order
     if registration.booking is not UNSET and any(line.day for line in invoice.lines):
-        return order_of_purchase(registration.booking)  # whoever held the first occurrence by then
+        return order_of_purchase(registration.booking)  # even if the first date was transferred
     return order_of_holder(registration, registration.held_since(invoice.holder))
 
 
@@ -214,21 +214,21 @@ def _by_payment(registration: Registration, parts: Iterable[Money], total_minor:
 
 
 def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]:
-    """Add the payments and refunds, and return how much the registration holds of each payment."""
+    """Add the payments and refunds to `books`, and return the unrefunded balance of each payment by id."""
     assert registration.payment is not UNSET, "the caller has checked it"
     money, returned = registration.payment.money or (), registration.payment.returned or ()
-    held = _by_payment(registration, money, registration.payment.paid_minor)
-    arrived, order = held.copy(), charged_order(registration)
+    balances = _by_payment(registration, money, registration.payment.paid_minor)
+    received, order = balances.copy(), charged_order(registration)
     for old_refund in returned:
-        taken = _by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
-        arrived += taken
+        refunded = _by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
+        received += refunded
         derived_id = refund_id(
             registration.id, old_refund.source, old_refund.reference, str(old_refund.at_ms or 0)
         )
-        earlier = books.refunds[derived_id].parts if derived_id in books.refunds else ()
+        existing_parts = books.refunds[derived_id].parts if derived_id in books.refunds else ()
         parts = (
-            *earlier,
-            *(Funds(payment, Pot.OWED, 0, order, "", minor) for payment, minor in taken.items()),
+            *existing_parts,
+            *(Funds(payment, Pot.OWED, 0, order, "", minor) for payment, minor in refunded.items()),
         )
         books.refunds[derived_id] = Refund(
             derived_id,
@@ -239,10 +239,14 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
             old_refund.day or "",
             parts,
         )
-    known = [_WITHOUT_SOURCE, *(part for old_refund in returned for part in old_refund.taken or ()), *money]
-    for part in sorted(known, key=lambda part: part.at_ms or 0):
+    all_parts = [
+        _WITHOUT_SOURCE,
+        *(part for old_refund in returned for part in old_refund.taken or ()),
+        *money,
+    ]
+    for part in sorted(all_parts, key=lambda part: part.at_ms or 0):
         derived_id = _payment_id(registration, part)
-        if arrived[derived_id]:
+        if received[derived_id]:
             payer = previous_order(registration) if part.of_giver else books.order
             payment = ReceivedPayment(
                 derived_id,
@@ -251,28 +255,30 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
                 part.reference,
                 part.at_ms or 0,
                 part.day or "",
-                arrived[derived_id],
+                received[derived_id],
             )
             books.payments[derived_id] = replace_fields(books.payments.get(derived_id, payment), payer=payer)
-    return held
+    return balances
 
 
-def _refundable(registration: Registration, held: Counter[str]) -> tuple[Counter[str], Counter[str]]:
-    """Split the excess money as the old rules did.
+def _refundable(registration: Registration, balances: Counter[str]) -> tuple[Counter[str], Counter[str]]:
+    """Split the money that exceeds the charges, as the old rules did.
 
-    Return the undecided and the owed amounts by payment id.
+    Return two counters by payment id: amounts whose refund the organizer has yet to decide, and amounts owed.
     """
-    excess_minor = max(0, held.total() - methods.total_minor(registration))
-    excess = _by_payment(registration, payers.going_back(registration), excess_minor) & held
-    # Take any remaining excess from the other held money, starting with the last payment.
-    excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((held - excess).items()))))
-    automatic = Counter[str]()
+    excess_minor = max(0, balances.total() - methods.total_minor(registration))
+    excess = _by_payment(registration, payers.going_back(registration), excess_minor) & balances
+    # Take any remaining excess from the other balances, starting with the last payment.
+    excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((balances - excess).items()))))
+    promised_refunds = Counter[str]()
     if registration.status is not RegistrationStatus.EXPIRED:
         retainable = [_retainable_price_minor(ticket) for ticket in registration.seats]
-        automatic = _by_payment(registration, payers.shares(registration, retainable))
-    decided = zip(registration.seats, refunds.with_rest_kept(registration, 0), strict=True)
-    undecided_minor = sum(after.kept_minor or 0 for before, after in decided if after is not before)
-    undecided = Counter(dict(in_turn(undecided_minor, (excess - automatic).items())))
+        promised_refunds = _by_payment(registration, payers.shares(registration, retainable))
+    tickets_before_and_after = zip(registration.seats, refunds.with_rest_kept(registration, 0), strict=True)
+    undecided_minor = sum(
+        after.kept_minor or 0 for before, after in tickets_before_and_after if after is not before
+    )
+    undecided = Counter(dict(in_turn(undecided_minor, (excess - promised_refunds).items())))
     return undecided, excess - undecided
 
 
@@ -289,7 +295,7 @@ def _retainable_price_minor(ticket: Ticket) -> int:
 
 
 def _allocate_payments(
-    books: Bookkeeper, registration: Registration, paying: Counter[str], owed: Counter[str]
+    books: Bookkeeper, registration: Registration, unallocated: Counter[str], owed: Counter[str]
 ) -> None:
     """Allocate payments to charges: first to the tickets that each is known to have paid, then to any others.
 
@@ -301,20 +307,20 @@ def _allocate_payments(
     def pay(claim: Claim, available: list[tuple[str, int]]) -> None:
         for payment, part_minor in in_turn(unpaid[claim], available):
             books.post(Position(payment, claim.pot, claim.seat, claim.order), part_minor)
-            paying[payment] -= part_minor
+            unallocated[payment] -= part_minor
             unpaid[claim] -= part_minor
 
     for claim in claims:
         for part in payers.paid_for(tickets[claim.seat]):
-            named = [
-                (paid.id, min(paying[paid.id], part.amount_minor))
+            matching_payments = [
+                (paid.id, min(unallocated[paid.id], part.amount_minor))
                 for paid in books.payments.values()
                 if (paid.source, paid.reference) == (part.source, part.reference)
             ]
-            pay(claim, list(in_turn(part.amount_minor, named)))
+            pay(claim, list(in_turn(part.amount_minor, matching_payments)))
     for claim in claims:
-        pay(claim, list(paying.items()))
-    owed += paying
+        pay(claim, list(unallocated.items()))
+    owed += unallocated
 
 
 def _add_refundable(
@@ -327,16 +333,18 @@ def _add_refundable(
         for ticket in reversed(registration.seats)
         if was_sold and (ticket.kept_minor is not UNSET or is_undecided(registration, ticket))
     ]
-    # `room` is the amount that can still be assigned to each ticket. Number 0 (no ticket) takes the rest.
-    room = Counter({ticket.number: ticket.price_minor - ticket.fee_minor for ticket in cancelled})
+    # The amount that can still be assigned to each ticket. Number 0 (no ticket) takes the rest.
+    assignable = Counter({ticket.number: ticket.price_minor - ticket.fee_minor for ticket in cancelled})
     retainable = Counter({ticket.number: retainable_minor(registration, ticket) for ticket in cancelled})
 
     def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
         for payment, amount_minor in amounts.items():
-            for number, part_minor in in_turn(amount_minor, [*(limits & room).items(), (0, amount_minor)]):
+            for number, part_minor in in_turn(
+                amount_minor, [*(limits & assignable).items(), (0, amount_minor)]
+            ):
                 books.post(Position(payment, pot, number, order), part_minor)
                 limits[number] -= part_minor
-                room[number] -= part_minor
+                assignable[number] -= part_minor
                 if number and pot is Pot.UNDECIDED:
                     books.charge(Claim(number, order, pot), part_minor)
 
@@ -344,8 +352,10 @@ def _add_refundable(
     for refund in list(books.refunds.values()):
         parts = []
         for part in refund.parts:
-            for number, part_minor in in_turn(part.amount_minor, [*room.items(), (0, part.amount_minor)]):
+            for number, part_minor in in_turn(
+                part.amount_minor, [*assignable.items(), (0, part.amount_minor)]
+            ):
                 parts.append(replace_fields(part, seat=number, amount_minor=part_minor))
-                room[number] -= part_minor
+                assignable[number] -= part_minor
         books.refunds[refund.id] = replace_fields(refund, parts=tuple(parts))
-    add(Pot.OWED, owed, room.copy())
+    add(Pot.OWED, owed, assignable.copy())

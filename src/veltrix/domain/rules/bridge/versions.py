@@ -116,8 +116,10 @@ def rules_for_refund(event: Event, percent: int | None) -> int:
 
 
 def _oldest_rules_for_event(spec: EventSpec) -> int:
-    used = (setting.since for name, setting in SETTINGS.items() if getattr(spec, name) != setting.default)
-    return max([_oldest_rules_for_other_fields(spec), *used])
+    setting_versions = (
+        setting.since for name, setting in SETTINGS.items() if getattr(spec, name) != setting.default
+    )
+    return max([_oldest_rules_for_other_fields(spec), *setting_versions])
 
 
 def _oldest_rules_for_other_fields(spec: EventSpec) -> int:

@@ -142,7 +142,7 @@ def reveal_draw(context: Context, body: RevealDraw) -> Decided:
 
 
 def continue_draw(context: Context, body: ContinuePromotions) -> Decided:
-    """Decide the next batch of entries. Waitlist promotions need no code here; `judge` always runs them."""
+    """Decide the next batch of entries. The decider itself runs waitlist promotions after the command."""
     if not is_drawing(context.event, context.now_ms):
         return accepted()
     return _decide_next(context, limits.DRAWN_PER_DECISION)
@@ -157,7 +157,7 @@ def is_drawing(event: Event, now_ms: int) -> bool:
 def _decide_next(context: Context, max_entries: int) -> Decided:
     """Decide the next entry: it wins seats or joins the waitlist, even if the waitlist is full."""
     event, draw = context.event_state, context.event.draw
-    assert draw is not None, "it is revealed"
+    assert draw is not None, "only a revealed draw is continued"
     turn = event.entries.next_turn(draw)
     if turn is None:
         finished = replace(
@@ -170,7 +170,9 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
     after, entry = next_version(context, before), before.entry
     # Decide at the entry's drawn position in the queue, and not as a registrant's request.
-    entry_context = Context(context.state, event, context.envelope, turn.arrival, context.now_ms, False)
+    entry_context = Context(
+        context.state, event, context.envelope, turn.arrival, context.now_ms, by_registrant=False
+    )
     need = event.need_of(tuple(ticket.category for ticket in after.tickets()))
     outcome = entry.outcome
     # A verifiable draw uses the capacities frozen at closing, so that anybody can recompute the winners.
@@ -181,10 +183,10 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
         wins = wins_seats(event, need, turn.arrival)
     next_step = partial(_decide_next, context, max_entries - 1) if max_entries > 1 else None
     if entry.withdrew_late:  # any seats won go to the waitlist after the draw
-        (ended,) = cancel(context, Cancel(before.id)).facts
-        assert ended.registration is not None
-        ended.registration.entry = replace(entry, outcome=outcome)
-        return Decided([ended], then=next_step)
+        (cancellation,) = cancel(context, Cancel(before.id)).facts
+        assert cancellation.registration is not None
+        cancellation.registration.entry = replace(entry, outcome=outcome)
+        return Decided([cancellation], then=next_step)
     after.arrival = turn.arrival
     after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.place, UNSET, entry.need, outcome)
     decide = seat_winner if wins else join_waitlist

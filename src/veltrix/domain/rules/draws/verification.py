@@ -46,9 +46,9 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
     decided = _enter(context, body, registration)
     if decided.refusal is None:
         return decided
-    ended = next_version(context, registration, status=RegistrationStatus.CANCELLED)
-    ended.entry = ended.entry and replace(ended.entry, refusal=decided.refusal.value)
-    fact = context.fact(FactKind.REGISTRATION_CANCELLED, ended, reason=ENTRY_REFUSED)
+    cancelled = next_version(context, registration, status=RegistrationStatus.CANCELLED)
+    cancelled.entry = cancelled.entry and replace(cancelled.entry, refusal=decided.refusal.value)
+    fact = context.fact(FactKind.REGISTRATION_CANCELLED, cancelled, reason=ENTRY_REFUSED)
     return replace(decided, facts=[fact])
 
 
@@ -97,8 +97,8 @@ def _verification_refusal(
     if refusal := readmit(context, after, SalesChannel.WAITLIST, duplicate):
         return refusal
     # Only an order with an `origin` (mailbox and network) counts towards the limit on unpaid tickets.
-    priced = 0 if after.origin is UNSET else priced_tickets(after)
-    return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced)
+    priced_ticket_count = 0 if after.origin is UNSET else priced_tickets(after)
+    return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced_ticket_count)
 
 
 def _has_other_entry(context: Context, mailbox: str, registration: Registration) -> bool:

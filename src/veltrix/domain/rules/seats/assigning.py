@@ -14,11 +14,13 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.state import EventState
 
 
-def record_requested_seats(event: EventState, new: Registration, wishes: Sequence[str | None]) -> None:
+def record_requested_seats(
+    event: EventState, registration: Registration, requested_seats: Sequence[str | None]
+) -> None:
     """Store each requested seat in `Ticket.spot` until seats are assigned. Unknown seats are ignored."""
-    for ticket, wish in zip(new.tickets(), wishes, strict=False):
-        if wish and event.occupancy and wish in event.occupancy.hall.spots:
-            ticket.spot = wish
+    for ticket, requested in zip(registration.tickets(), requested_seats, strict=False):
+        if requested and event.occupancy and requested in event.occupancy.hall.spots:
+            ticket.spot = requested
 
 
 def assign_seats(event: EventState, before: Registration | None, after: Registration) -> None:
@@ -35,7 +37,7 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
         {ticket.number: ticket for ticket in before.seats if before.seat_of(ticket)} if before else {}
     )
     changed: dict[int, Ticket] = {}
-    tickets, pools, kept_seats = [], [], []
+    unseated, pools, kept_seats = [], [], []
     for ticket in after.tickets():
         pool = occupancy.hall.pool_of(spec.ticket_type(ticket.category)) if occupancy else None
         previous = previously_seated.get(ticket.number)
@@ -47,16 +49,18 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
             if ticket.spot != previous.spot:
                 changed[ticket.number] = replace(ticket, spot=previous.spot, wished_spot=previous.wished_spot)
         else:
-            tickets.append(ticket)
+            unseated.append(ticket)
             pools.append(pool)
-    if occupancy and tickets:
-        wishes = [None if ticket.number in previously_seated else ticket.spot or None for ticket in tickets]
+    if occupancy and unseated:
+        requested_seats = [
+            None if ticket.number in previously_seated else ticket.spot or None for ticket in unseated
+        ]
         seats = occupancy.choose(
-            pools, wishes, kept_seats, [ticket.part_of or ticket.number for ticket in tickets]
+            pools, requested_seats, kept_seats, [ticket.part_of or ticket.number for ticket in unseated]
         )
-        for ticket, wish, seat in zip(tickets, wishes, seats, strict=True):
+        for ticket, requested, seat in zip(unseated, requested_seats, seats, strict=True):
             changed[ticket.number] = replace(
-                ticket, spot=seat, wished_spot=wish if wish and wish != seat else UNSET
+                ticket, spot=seat, wished_spot=requested if requested and requested != seat else UNSET
             )
     if changed:
         after.seats = tuple([changed.get(ticket.number, ticket) for ticket in after.seats])
