@@ -1,6 +1,6 @@
 """API operations on the invoices of a registration: issue one, list them, and download them as PDF or XML.
 
-In the handlers, `subject` is the registration named in the path, with the caller's access to it. After a
+In the handlers, `access` holds the registration named in the path, with the caller's permissions. After a
 ticket transfer a registration concerns several orders, each with its own `Bill` of charges and documents.
 """
 
@@ -238,31 +238,31 @@ class InvoiceOperations:
         xml = electronic_of(invoice, texts)
         if xml is None:
             raise Problem("no_electronic_invoice")
-        name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
-        return HttpResponse(200, xml, [name], _XML.encode())
+        disposition_header = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
+        return HttpResponse(200, xml, [disposition_header], _XML.encode())
 
     async def load_brandings(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> BrandingData:
         """Load the logos and colours of these invoices of an event."""
         return await load_invoice_brandings(self._brandings, self._images.content, event, documents)
 
     async def _list(self, request: HttpRequest, access: RegistrationAccess) -> InvoiceList:
-        invoices, years = self._invoices, self._settings.current.invoice_years
+        invoices, retention_years = self._invoices, self._settings.current.invoice_years
         bills = await invoices.bills_for(access, request.key)
         today = invoices.today()
-        default, items = _default_bill(bills), dict[str, InvoiceOut]()
-        for bill in sorted(bills, key=lambda bill: bill is default):
+        default_bill, items = _default_bill(bills), dict[str, InvoiceOut]()
+        for bill in sorted(bills, key=lambda bill: bill is default_bill):
             for document in await invoices.documents(bill):
-                items[document.invoice.name] = _invoice_out(bill, document, years, today)
+                items[document.invoice.name] = _invoice_out(bill, document, retention_years, today)
         own_bill = next((bill for bill in bills if bill.order == access.order), None)
         details = await invoices.details.offered(access.cached_event.event.organizer)
         return InvoiceList(
             [*items.values()],
-            own_bill is not None and await invoices.may_ask(access, own_bill),
-            0 if default is None else default.total_minor,
-            default is not None and await invoices.needs_address(default),
-            details is not None and details.receipts,
-            access.order if default is None else default.order,
-            details is not None and details.buyer_form.xrechnung,
+            may_ask=own_bill is not None and await invoices.may_ask(access, own_bill),
+            total_minor=0 if default_bill is None else default_bill.total_minor,
+            needs_address=default_bill is not None and await invoices.needs_address(default_bill),
+            receipts=details is not None and details.receipts,
+            order=access.order if default_bill is None else default_bill.order,
+            xrechnung=details is not None and details.buyer_form.xrechnung,
         )
 
     async def _find(self, request: HttpRequest) -> tuple[Event, Invoice, InvoiceTexts]:
@@ -270,8 +270,8 @@ class InvoiceOperations:
 
         The number is accepted because documents of different events can have the same id.
         """
-        subject = await self._registrations.resolve(request)
-        for bill in await self._invoices.bills_for(subject, request.key):
+        access = await self._registrations.resolve(request)
+        for bill in await self._invoices.bills_for(access, request.key):
             for invoice, texts, _, event in await self._invoices.documents(bill):
                 if request.params["invoice"] in (str(invoice.number), invoice.name) and texts is not None:
                     return event, invoice, texts
@@ -283,27 +283,27 @@ def _default_bill(bills: Sequence[Bill]) -> Bill | None:
     return max(bills, key=lambda bill: (bill.total_minor > 0, bool(bill.documents)), default=None)
 
 
-def _invoice_out(bill: Bill, document: OrderDocument, years: int, today: str) -> InvoiceOut:
+def _invoice_out(bill: Bill, document: OrderDocument, retention_years: int, today: str) -> InvoiceOut:
     invoice, texts, registration, _ = document
-    is_open = invoice is bill.invoice
-    is_outdated = is_open and bill.is_outdated()
-    kept_until = registration.kept_until(invoice, years)
+    is_current = invoice is bill.invoice
+    is_outdated = is_current and bill.is_outdated()
+    kept_until = registration.kept_until(invoice, retention_years)
     return InvoiceOut(
-        invoice.number,
-        invoice.name,
-        invoice.cancels is True,
-        invoice.date,
-        invoice.total_minor(),
-        invoice.currency,
-        None if invoice.about is UNSET else invoice.about,
-        None if texts is None else buyer_of(texts),
-        texts is not None and texts.receipt,
-        texts is not None and has_electronic(invoice, texts),
-        kept_until,
-        is_open and not is_outdated and is_settled(invoice, bill.paid_minor),
-        is_open and texts is not None and lacks_address(invoice, texts),
-        is_outdated,
-        bill.order,
-        invoice.is_test_mode,
-        texts is None and not invoice.is_test_mode and today <= kept_until,
+        id=invoice.number,
+        number=invoice.name,
+        cancels=invoice.cancels is True,
+        date=invoice.date,
+        total_minor=invoice.total_minor(),
+        currency=invoice.currency,
+        about=None if invoice.about is UNSET else invoice.about,
+        buyer=None if texts is None else buyer_of(texts),
+        receipt=texts is not None and texts.receipt,
+        electronic=texts is not None and has_electronic(invoice, texts),
+        kept_until=kept_until,
+        settled=is_current and not is_outdated and is_settled(invoice, bill.paid_minor),
+        lacks_address=is_current and texts is not None and lacks_address(invoice, texts),
+        outdated=is_outdated,
+        order=bill.order,
+        practice=invoice.is_test_mode,
+        unreadable=texts is None and not invoice.is_test_mode and today <= kept_until,
     )

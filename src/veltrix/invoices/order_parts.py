@@ -1,8 +1,8 @@
 """Finds the registrations of an order, and the number that each of their tickets has on the invoice.
 
-The registrations form trees: a purchase has one root per occurrence, and ticket transfers and rebookings move
-tickets (`registration.seats`) to child registrations. The trees are read from the ledger, because the journal
-may lag.
+The registrations form trees. A booking (a purchase of several occurrences of a recurring event) has one root
+per occurrence. Ticket transfers and rebookings move tickets (`registration.seats`) to child registrations.
+The trees are read from the main database, because the accounting journal may lag behind it.
 """
 
 from __future__ import annotations
@@ -116,19 +116,21 @@ class OrderFinder:
 
     async def _add_descendants(self, nodes: list[_Node]) -> bool:
         """Append the registrations that tickets were moved to, and return whether all of them exist yet."""
-        for parent, index, *_ in nodes:
+        for parent, tree_index, *_ in nodes:
             if len(nodes) > limits.ORDER_REGISTRATIONS_MAX:
                 return False
             for child_id, transferred in _transfers(parent):
                 if (child := await self._queries.registration(child_id)) is not None:
-                    nodes.append(_Node(child, index, parent, _map_ticket_numbers(child.seats, transferred)))
+                    nodes.append(
+                        _Node(child, tree_index, parent, _map_ticket_numbers(child.seats, transferred))
+                    )
             if parent.account is UNSET or parent.account.rebooked is None:
                 continue
             child = await self._queries.registration(parent.account.rebooked.to)
             if child is None or child.account is UNSET or child.account.origin != parent.id:
                 return False
             tickets = [ticket for ticket in child.seats if ticket.addon is UNSET]
-            nodes.append(_Node(child, index, parent, _map_ticket_numbers(tickets, parent.tickets())))
+            nodes.append(_Node(child, tree_index, parent, _map_ticket_numbers(tickets, parent.tickets())))
         return True
 
 
@@ -168,19 +170,20 @@ def _invoice_ticket_numbers(
 ) -> dict[str, dict[int, int]]:
     """Return each ticket's number on the invoice, by registration id and ticket number.
 
-    Ticket numbers are unique only within a registration, so each tree gets an offset. A moved ticket keeps
-    its number, because attendees' names are stored by number.
+    Ticket numbers are unique only within a registration, so each tree gets an offset, with 0 reserved for the
+    billing registration. An invoice issued before version 9 of the business rules keeps its smaller spacing
+    of offsets. A moved ticket keeps its number, because attendees' names are stored by number.
     """
     invoice = open_invoice(billing, order)
-    old_lines = () if invoice is None else other_lines(invoice, billing)
-    is_before_rules_9 = any(not line.event and line.seats[0] < OTHER_DATES for line in old_lines)
-    spacing, shift = (
-        OTHER_DATES_BEFORE_9 if is_before_rules_9 else OTHER_DATES,
+    invoiced_lines = () if invoice is None else other_lines(invoice, billing)
+    uses_legacy_spacing = any(not line.event and line.seats[0] < OTHER_DATES for line in invoiced_lines)
+    spacing, first_tree_slot = (
+        OTHER_DATES_BEFORE_9 if uses_legacy_spacing else OTHER_DATES,
         billing is not nodes[0].registration,
     )
     offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
-    for registration, index, parent, inherited in nodes:
-        offset, inherited_numbers = (index + shift) * spacing, {}
+    for registration, tree_index, parent, inherited in nodes:
+        offset, inherited_numbers = (tree_index + first_tree_slot) * spacing, {}
         if registration is billing:
             offset = 0
         elif parent is not None:

@@ -134,15 +134,15 @@ def render_pdf(compiler: Any, source: bytes, branding: dict[str, Any], invoice: 
     embedding = _XRECHNUNG if invoice.profile is Profile.XRECHNUNG else _FACTUR_X
 
     def typeset(data: str) -> bytes:
-        written = compiler.compile(
+        output = compiler.compile(
             input=source,
             format="pdf",
             sys_inputs={"data": data, "xml": invoice.xml, "xml_name": embedding.file_name},
             pdf_standards=["a-3b"],
             timestamp=round(day.timestamp()),
         )
-        assert isinstance(written, bytes), "a PDF is one file"
-        return written
+        assert isinstance(output, bytes), "a PDF is one file"
+        return output
 
     for _ in range(_ATTEMPTS_MAX):
         try:
@@ -175,8 +175,8 @@ def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
 
     This is an incremental PDF update: the new object is appended with its own cross-reference table.
     """
-    old_object, start, trailer = _METADATA.search(pdf), _STARTXREF.search(pdf), _TRAILER.search(pdf)
-    assert old_object and start and trailer and _SCHEMAS in old_object[2], (
+    metadata_match, startxref, trailer = _METADATA.search(pdf), _STARTXREF.search(pdf), _TRAILER.search(pdf)
+    assert metadata_match and startxref and trailer and _SCHEMAS in metadata_match[2], (
         "Typst writes plain metadata and one table"
     )
     values = "".join(
@@ -200,11 +200,18 @@ def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
     description = (
         f'<rdf:Description rdf:about="" xmlns:fx="{_NAMESPACE}">{values}</rdf:Description></rdf:RDF>'
     )
-    metadata = old_object[2].replace(_SCHEMAS, _SCHEMAS + schema.encode(), 1)
+    metadata = metadata_match[2].replace(_SCHEMAS, _SCHEMAS + schema.encode(), 1)
     metadata = metadata.replace(b"</rdf:RDF>", description.encode(), 1)
-    head = b"%s 0 obj\n<</Length %d/Type/Metadata/Subtype/XML>>\nstream\n" % (old_object[1], len(metadata))
+    head = b"%s 0 obj\n<</Length %d/Type/Metadata/Subtype/XML>>\nstream\n" % (
+        metadata_match[1],
+        len(metadata),
+    )
     original = pdf if pdf.endswith(b"\n") else pdf + b"\n"
-    changed = original + head + metadata + b"\nendstream\nendobj\n"
-    table = b"xref\n%s 1\n%010d 00000 n\r\n" % (old_object[1], len(original))
-    end = b"trailer\n<<%s/Prev %s>>\nstartxref\n%d\n%%%%EOF\n" % (trailer[1], start[1], len(changed))
-    return changed + table + end
+    updated_body = original + head + metadata + b"\nendstream\nendobj\n"
+    xref_table = b"xref\n%s 1\n%010d 00000 n\r\n" % (metadata_match[1], len(original))
+    new_trailer = b"trailer\n<<%s/Prev %s>>\nstartxref\n%d\n%%%%EOF\n" % (
+        trailer[1],
+        startxref[1],
+        len(updated_body),
+    )
+    return updated_body + xref_table + new_trailer

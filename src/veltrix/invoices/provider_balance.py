@@ -20,6 +20,10 @@ from veltrix.ports.payment_provider import Detour
 _ORDER_LINES: Final = ("payments", "refunds", "chargebacks", "fees")
 _BALANCE_LINES: Final = ("opening", *_ORDER_LINES, "payouts", "not_ours")
 _MISMATCH_REASONS: Final = ("reserves", "conversions", "bypassed", "other_accounts", "connected")
+"""The known causes of a mismatch: money that the provider withholds, currency conversions, payments that
+never reach the balance, accounts without a statement, and the opening balance of a newly connected
+account.
+"""
 _SUM_NAMES: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(CHARGEBACK_KINDS, "chargebacks")
 
 
@@ -28,7 +32,7 @@ class ProviderBalance:
 
     - `statements` says whether each provider account's statement was read. Balances cover only read accounts.
     - `rows` are the month's transactions at the providers.
-    - `closings` are the closing balances by account and currency.
+    - `closing_balances` are keyed by account and currency.
     - `is_itemized` says whether known causes of a mismatch get their own lines.
     """
 
@@ -104,10 +108,12 @@ class ProviderBalance:
             if reason := self._mismatch_reason(line):
                 sums[reason] -= line.amount_minor
         for currency, sums in sorted(by_currency.items()):
-            steps = (
+            summed_lines = (
                 *_BALANCE_LINES,
                 *(reason for reason in _MISMATCH_REASONS if sums[reason] and self.is_itemized),
             )
-            sums["difference"] = sums["closing"] - sum(sums[name] for name in steps)
-            names = (*steps, "difference", "closing") if any(self.statements.values()) else _ORDER_LINES
+            sums["difference"] = sums["closing"] - sum(sums[name] for name in summed_lines)
+            names = (
+                (*summed_lines, "difference", "closing") if any(self.statements.values()) else _ORDER_LINES
+            )
             yield from ((name, currency, sums[name]) for name in names)

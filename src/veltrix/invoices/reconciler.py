@@ -3,9 +3,9 @@
 Bookings of several occurrences, ticket transfers and rebookings create such orders, and the business rules
 never see them as a whole. The journal calls `charges_changed` at least once for each changed charge. Other
 changes, such as payments, arrive through `apply_fact`. If the invoice needs work, an `InvoiceCheck` is stored
-for any process to pick up. A "wish" is a buyer's request for an invoice at checkout.
+for any process to pick up. `invoice_wish` is a buyer's request for an invoice at checkout.
 
-Each review begins with a read barrier, because a former database primary could return stale data.
+Reads are preceded by `queries.barrier()`, because a replaced database primary could return stale data.
 """
 
 from __future__ import annotations
@@ -119,7 +119,7 @@ class InvoiceReconciler:
                 try:
                     await self._reconcile(record.value)
                 except Problem as problem:
-                    if problem.code != "upgrade_in_progress":  # lasts while the rules are pinned
+                    if problem.code != "upgrade_in_progress":  # may last indefinitely, so do not retry
                         raise
 
     async def run(self) -> None:
@@ -128,12 +128,14 @@ class InvoiceReconciler:
 
     async def _find_registration(self, organizer: str, order: str) -> Registration | None:
         """Return any registration of the order, derived from the order id or else from the journal."""
-        queries, digits = self._ports.queries, order.removeprefix(ORDER)
-        registration = await queries.registration(REGISTRATION + digits)
-        registration = registration or await self.bills.finder.first_of_booking(organizer, BOOKING + digits)
+        queries, id_suffix = self._ports.queries, order.removeprefix(ORDER)
+        registration = await queries.registration(REGISTRATION + id_suffix)
+        registration = registration or await self.bills.finder.first_of_booking(
+            organizer, BOOKING + id_suffix
+        )
         if registration is not None:
             return registration
-        for registration_id in await self._ports.journal.registrations_of(organizer, order, 1):
+        for registration_id in await self._ports.journal.registrations_of(organizer, order, limit=1):
             return await queries.registration(registration_id)
         return None
 
@@ -168,12 +170,14 @@ class InvoiceReconciler:
         bill = await self._load(check)
         if bill is None or not _needs_work(bill):
             return True
-        wish = bill.registration.invoice_wish
+        invoice_request = bill.registration.invoice_wish
         if bill.is_outdated():
-            last = bill.documents[-1]
-            command = bill.command(last.prefix, last.language, box_of(bill.registration, last))
-        elif wish is not UNSET and bill.is_requested_invoice_due():
-            command = bill.command(wish.prefix, wish.language, wish.box)
+            last_document = bill.documents[-1]
+            command = bill.command(
+                last_document.prefix, last_document.language, box_of(bill.registration, last_document)
+            )
+        elif invoice_request is not UNSET and bill.is_requested_invoice_due():
+            command = bill.command(invoice_request.prefix, invoice_request.language, invoice_request.box)
         else:
             return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
         await self._gateway.require_rules(bill.cached_event.partition, Since.BOOKING_INVOICES)

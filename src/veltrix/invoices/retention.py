@@ -103,8 +103,8 @@ class InvoiceKeyRetention:
         """Postpone the key's expiry if the key is still needed, and return whether it is."""
         queries, registration_id = self._ports.queries, record.value.registration
         if not registration_id:
-            decided = await queries.decision(record.value.command)
-            registration_id = "" if decided is None else decided[0].subject
+            stored_decision = await queries.decision(record.value.command)
+            registration_id = "" if stored_decision is None else stored_decision[0].subject
         end_ms = await self._needed_until_ms(registration_id, record.id) if registration_id else 0
         if end_ms <= now_ms:
             return False

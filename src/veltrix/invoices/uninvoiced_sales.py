@@ -97,15 +97,19 @@ def _apply_charges(tickets: dict[int, _Ticket], charges: Sequence[Charge]) -> No
 
     A fee at the existing rates leaves the weights alone, because it would only shift rounded cents.
     """
-    rerated = set()
+    tickets_to_reweight = set()
     for charge in charges:
         ticket = tickets[charge.seat]
         ticket.charged[charge.tax_bp] = ticket.charged.get(charge.tax_bp, 0) + charge.amount_minor
         if charge.amount_minor > 0 and (charge.pot is Pot.PRICE or charge.tax_bp not in ticket.weights):
-            rerated.add(charge.seat)
-    for number in rerated:
+            tickets_to_reweight.add(charge.seat)
+    for number in tickets_to_reweight:
         ticket = tickets[number]
-        ticket.weights = {tax_bp: minor for tax_bp, minor in sorted(ticket.charged.items()) if minor > 0}
+        ticket.weights = {
+            tax_bp: amount_minor
+            for tax_bp, amount_minor in sorted(ticket.charged.items())
+            if amount_minor > 0
+        }
 
 
 def _apply_entries(tickets: dict[int, _Ticket], entries: Sequence[Entry]) -> None:

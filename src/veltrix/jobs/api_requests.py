@@ -46,9 +46,9 @@ class JobApiClient:
     ) -> Any:
         """Call an API operation and return the decoded JSON response.
 
-        To make a retry idempotent, pass either `key`, which identifies an item within this job, or `once`, a
-        complete Idempotency-Key that several jobs may share. `version` is sent as If-Match. `series` marks
-        the request as a change that a series makes to one of its events.
+        To make a retry idempotent, pass either `item_key`, which identifies an item within this job, or a
+        complete `idempotency_key`, which several jobs may share. `version` is sent as If-Match. `series`
+        marks the request as a change that a recurring event makes to one of its occurrences.
 
         Raises `Problem` "overloaded" if the result is still pending (202), so that the job's step is retried.
         """
@@ -89,7 +89,7 @@ class JobApiClient:
             return {"type": "http.request", "body": body, "more_body": False}
 
         trace_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
-        params = self._router.find(path)[1]
+        _, params = self._router.find(path)
         request = HttpRequest(
             scope, receive, params, trace_hex[:32], f"00-{trace_hex[:32]}-{trace_hex[32:]}-00"
         )

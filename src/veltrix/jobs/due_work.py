@@ -110,11 +110,11 @@ class Retries:
 
 
 class DueWork(Generic[_T]):
-    """Runs `step` on the due records of a store, up to `at_once` concurrently.
+    """Runs `step` on the due records of a store, up to `concurrency` at a time.
 
     A step saves its record with the next due time, or removes it. A step counts as failed if it raises, or if
     it returns a record that is due again within `RETRY_MIN_S`. Pass `leased=False` if the step takes its own
-    lock or can safely run in two processes at once. `stalls_as` chooses the kind under which a record's
+    lock or can safely run in two processes at once. `failure_kind_of` returns the kind under which a record's
     failures are reported; the default is `kind`.
     """
 
@@ -141,7 +141,7 @@ class DueWork(Generic[_T]):
         self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
         """The steps of `run_overlapping`, by organizer and record."""
         self._urgent: set[tuple[str, str]] = set()
-        """The running steps that `start_now` has started. They have a separate `at_once` limit."""
+        """The running steps that `start_now` has started. They have a separate concurrency limit."""
         self._is_overlapping = False
         self.caught_up_ms = 0
         """All records that were due by this time have been taken up, here or by another process."""
@@ -158,7 +158,7 @@ class DueWork(Generic[_T]):
         """Work until cancelled, starting a new step as soon as one ends. Suits steps that mostly wait."""
         self._is_overlapping = True
         try:
-            await self._repeat(self._start_due_steps, prepare, 0.0)
+            await self._repeat(self._start_due_steps, prepare, poll_s=0.0)
         finally:
             self._is_overlapping = False
             for task in self._running.values():
@@ -224,7 +224,7 @@ class DueWork(Generic[_T]):
                 errors.append(error)
             try:
                 due_count = await work()
-            except Exception as error:  # nothing restarts this loop
+            except Exception as error:  # catch everything, because nothing would restart this loop
                 errors.append(error)
             failures = failures + 1 if errors else 0
             if _should_log(failures):
@@ -244,7 +244,7 @@ class DueWork(Generic[_T]):
         due = await self._fetch_due(self._at_once)
         for result in await asyncio.gather(*map(self._work_on, due), return_exceptions=True):
             if isinstance(result, BaseException):
-                raise result  # the store of records failed, so the lease expires
+                raise result  # the store failed; the record is retried when its lease expires
         return len(due)
 
     async def _fetch_due(self, limit: int) -> Sequence[Record[_T]]:

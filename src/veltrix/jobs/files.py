@@ -80,7 +80,9 @@ class TemporaryFiles:
         retry."""
         now_ms, erasures = self._clock.now_ms(), await self._erasure_count(organizer, event)
         expires_ms = now_ms + limits.FILE_KEPT_DAYS * limits.DAY_MS
-        file = StoredFile(self._entropy.token(16).hex(), event, name, content_type, 0, 0, expires_ms)
+        file = StoredFile(
+            self._entropy.token(16).hex(), event, name, content_type, parts=0, size=0, expires_ms=expires_ms
+        )
         buffer = bytearray()
 
         async def store(part: bytes) -> None:
@@ -128,9 +130,9 @@ class TemporaryFiles:
     async def _delete(self, organizer: str, event: str) -> None:
         counter, now_ms = await self._erasures.get(organizer, event), self._clock.now_ms()
         expires_ms = now_ms + 2 * limits.FILE_KEPT_DAYS * limits.DAY_MS
-        number = 1 if counter is None else counter.value + 1
+        erasure_count = 1 if counter is None else counter.value + 1
         # Losing the race against a concurrent erasure is harmless: the counter changes either way.
-        await self._erasures.put(organizer, event, counter, number, now_ms, expires_ms=expires_ms)
+        await self._erasures.put(organizer, event, counter, erasure_count, now_ms, expires_ms=expires_ms)
         await self._documents.forget(organizer, event_files_subject(event))
 
     async def _erasure_count(self, organizer: str, event: str) -> int:

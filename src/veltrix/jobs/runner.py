@@ -4,8 +4,8 @@ A job is a record that any registration process claims for a while and works on 
 saved after each step. If the process dies, another repeats the step that was not saved, so a step must be
 safe to repeat: send requests with an Idempotency-Key made of the job's id and the item.
 
-A job never gives up. A step that fails is retried with backoff, and the job shows as stalled meanwhile.
-Only a refusal before anything was done ends it as failed.
+A step that fails is retried indefinitely with backoff, and the job shows as stalled meanwhile.
+A job normally fails only on a refusal (a non-retryable `Problem`) that occurs before it has done any work.
 
 Each `JobKind` has a struct for its params and one for its progress. Both are stored as JSON, which other
 releases read: keep the stored names of fields, and give new fields a default.
@@ -130,7 +130,7 @@ class JobContext(Generic[_Params_co, _Progress_co]):
     """A job as its steps see it. Changes to `progress` and to the counters of `job` are saved when the step
     ends. Changes to `params` are not.
 
-    `give_way` waits while many requests are open; call it between items. A long step should end soon when
+    `throttle` waits while many requests are open; call it between items. A long step should end soon when
     `stopping` is true.
     """
 
@@ -190,14 +190,15 @@ class JobKind(Generic[_Params, _Progress]):
         """Decode the job's progress. Raises `msgspec.ValidationError`."""
         return msgspec.convert(job.state, self.progress_type)
 
-    def is_ended_by(self, error: Exception, saved: Job) -> bool:
+    def is_ended_by(self, error: Exception, saved_job: Job) -> bool:
+        """Return whether the error fails the job permanently, instead of causing a retry."""
         if not isinstance(error, Problem) or error.is_retryable:
             return False
         if isinstance(error, Abandoned):
             return True
         if self.indivisible:
-            return not saved.state
-        return not saved.done or error.code in _SUBJECT_DELETED
+            return not saved_job.state
+        return not saved_job.done or error.code in _SUBJECT_DELETED
 
     async def run_step(self, context: JobContext[_Params, _Progress]) -> int | None:
         """Run one step and store its progress in `context.job`, preserving fields of newer releases."""
@@ -263,8 +264,8 @@ class JobRunner:
     ) -> Record[Job]:
         """Store a new job, which runs at `due_ms` or by default immediately.
 
-        `once` is an Idempotency-Key: repeating it returns the existing job, or raises `Problem` "key_reused"
-        if the parameters differ. `about` is an index key by which the job can be looked up.
+        Repeating an `idempotency_key` returns the existing job, or raises `Problem` "key_reused" if the
+        parameters differ. `about` is an index key by which the job can be looked up.
         """
         now_ms = self._clock.now_ms()
         job_id = self.id_of(key, kind, event, once or self._entropy.token(16).hex())
@@ -299,9 +300,12 @@ class JobRunner:
         return resumed or await self.records.get(record.document.organizer, record.id) or record
 
     @staticmethod
-    def id_of(key: ApiKey, kind: JobKind[Any, Any], event: str, once: str) -> str:
+    def id_of(key: ApiKey, kind: JobKind[Any, Any], event: str, idempotency_key: str) -> str:
         """The id that `start` gives to the job with these arguments."""
-        return JOB + command_id((key.organizer, KIND, kind.name, event, key.id, once)).partition("_")[2]
+        return (
+            JOB
+            + command_id((key.organizer, KIND, kind.name, event, key.id, idempotency_key)).partition("_")[2]
+        )
 
     async def begin(self, organizer: str, job_id: str, *, quiet: bool) -> Record[Job]:
         """Confirm a job's preview and let it run. Does nothing if the job is not waiting in preview.
@@ -399,7 +403,7 @@ class JobRunner:
         self._claimed.clear()
 
     def create_throttle(self) -> Throttle:
-        """Create the throttle for `JobContext.give_way`.
+        """Create the function that a job calls between items to give priority to user requests.
 
         While other requests are open, the job sleeps as long as it has worked. Under heavy load it waits
         longer, but with a timeout, so that it still finishes.
@@ -407,7 +411,7 @@ class JobRunner:
         gateway, now_s = self._gateway, self._clock.monotonic_s
         began_s = now_s()
 
-        async def give_way() -> None:
+        async def throttle() -> None:
             nonlocal began_s
             worked_s, until_s = now_s() - began_s, now_s() + limits.CROWD_FIRST_S
             await asyncio.sleep(min(worked_s, _THROTTLE_MAX_S) if gateway.held > self.open_requests else 0)
@@ -415,7 +419,7 @@ class JobRunner:
                 await asyncio.sleep(_POLL_S)
             began_s = now_s()
 
-        return give_way
+        return throttle
 
     @property
     def max_concurrent_requests(self) -> int:
@@ -458,13 +462,13 @@ class JobRunner:
     async def _run_steps(self, record: Record[Job]) -> None:
         """Run steps until the job ends, has to wait, or has used up its time slice."""
         claim, now_s = record.value.claim, self._clock.monotonic_s
-        until_s, give_way = now_s() + limits.JOB_TURN_S, self.create_throttle()
+        until_s, throttle = now_s() + limits.JOB_TURN_S, self.create_throttle()
         next_record: Record[Job] | None = record
         self._claimed[claim] = record
         try:
             while next_record is not None:
                 record = next_record
-                next_record = await self._run_step(record, give_way, is_last_in_slice=now_s() >= until_s)
+                next_record = await self._run_step(record, throttle, is_last_in_slice=now_s() >= until_s)
         except PortError as error:  # the lease expires, and the step is retried
             _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=str(error))
         finally:
@@ -473,18 +477,18 @@ class JobRunner:
         self._claimed.pop(claim, None)  # skipped on cancellation, so that `close` releases the job
 
     async def _run_step(
-        self, record: Record[Job], give_way: Throttle, *, is_last_in_slice: bool
+        self, record: Record[Job], throttle: Throttle, *, is_last_in_slice: bool
     ) -> Record[Job] | None:
         """Run one step and save it. Returns None if this process should not run the next step."""
         document, job, kind = record.document, deepcopy(record.value), self.kinds[record.value.kind]
-        await give_way()
+        await throttle()
         try:
             self._require_runnable(record)
             params, progress = kind.params_of(job), kind.progress_of(job)
         except (Problem, msgspec.ValidationError) as error:  # a newer release may be able to read the job
             await self._schedule_retry(record, error)
             return None
-        context = JobContext(document.organizer, record.id, document.event, job, params, progress, give_way)
+        context = JobContext(document.organizer, record.id, document.event, job, params, progress, throttle)
         task = asyncio.ensure_future(kind.run_step(context))
         try:
             while not (await asyncio.wait([task], timeout=limits.JOB_RENEW_S))[0]:
@@ -539,7 +543,7 @@ class JobRunner:
 
     async def _schedule_retry(self, record: Record[Job], error: Exception) -> None:
         job = deepcopy(record.value)
-        job.problem, job.attempts = problem_code(error), 0  # release 0.7.0 ends a job after eight attempts
+        job.problem, job.attempts = problem_code(error), 0  # or release 0.7.0 would fail it at 8 attempts
         due_ms = await self._retries.failed(WorkKind.JOB, record.document, error)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 

@@ -20,7 +20,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
 OVERDUE: Final = "overdue"
-"""The `problem` of work that nobody has tried."""
+"""The `problem` of work that is due but has not been attempted."""
 
 
 class WorkKind(StrEnum):
@@ -111,16 +111,18 @@ class Stalls:
     async def record(self, kind: WorkKind, work: Document, problem: str) -> int:
         """Record a failure and return the consecutive count. `work` is the document before its claim."""
         store, now_ms = self._failures[kind], self._clock.now_ms()
-        earlier = await store.get(work.organizer, work.id)
-        failures = Failures(1 if earlier is None else earlier.value.count + 1, problem)
+        previous_record = await store.get(work.organizer, work.id)
+        failures = Failures(1 if previous_record is None else previous_record.value.count + 1, problem)
         await store.put(
             work.organizer,
             work.id,
-            earlier,
+            previous_record,
             failures,
             now_ms,
             event=work.event,
-            due_ms=min(work.due_ms or now_ms, now_ms) if earlier is None else earlier.document.due_ms,
+            due_ms=min(work.due_ms or now_ms, now_ms)
+            if previous_record is None
+            else previous_record.document.due_ms,
             expires_ms=now_ms + limits.STALL_KEPT_S * 1000,
         )
         return failures.count
@@ -140,7 +142,7 @@ class Stalls:
         now_ms = self._clock.now_ms()
         ages_s = {}
         for kind, store in self._failures.items():
-            stalls = await self._list_overdue(kind, now_ms, 1)
+            stalls = await self._list_overdue(kind, now_ms, limit=1)
             for failures in await store.due(now_ms, limits.STALLS_READ_MAX):
                 if stall := await self._stall_if_still_failing(kind, failures):
                     stalls.append(stall)

@@ -58,7 +58,9 @@ class SystemCommands:
         # `box` is the command's encrypted personal data, which already carries the command id.
         payload = getattr(command, "box", None)
         envelope_id = (
-            payload.command if payload is not None else system_command_id(cached_event, repr(command), "")
+            payload.command
+            if payload is not None
+            else system_command_id(cached_event, repr(command), key_id="")
         )
         envelope = Envelope(
             envelope_id,
@@ -102,14 +104,16 @@ class SystemCommands:
         )
         return outcome if isinstance(outcome, DecidedCommand) else None
 
-    async def fence(self, organizer: str, event: str, command: str) -> None:
+    async def fence(self, organizer: str, event: str, request_command_id: str) -> None:
         """Prevent a lost or delayed registration request from taking effect later.
 
         Submits a no-op under the same command id. Whichever of the two reaches the log first determines the
         decision.
         """
-        no_effect = ReleaseHold(REGISTRATION + event.partition("_")[2])
-        envelope = Envelope(command, organizer, event, no_effect, Actor.SYSTEM, self._clock.now_ms(), "")
+        no_op = ReleaseHold(REGISTRATION + event.partition("_")[2])
+        envelope = Envelope(
+            request_command_id, organizer, event, no_op, Actor.SYSTEM, self._clock.now_ms(), fingerprint=""
+        )
         try:
             await self._gateway.append_and_wait(envelope, partition_of(event), limits.WAIT_DEFAULT_S, "")
         except Problem as problem:
@@ -120,11 +124,11 @@ class SystemCommands:
         """Wait until all records before the offset `end` are decided. Raises `Problem` unavailable on
         timeout."""
         gateway = self._gateway
-        awaited = gateway.watch("")  # no command id, because only the partition's progress matters
+        waiter = gateway.watch("")  # no command id, because only the partition's progress matters
         try:
-            await gateway.wait_until_passed(partition, end - 1, awaited, limits.WAIT_MAX_S)
+            await gateway.wait_until_passed(partition, end - 1, waiter, limits.WAIT_MAX_S)
         finally:
-            gateway.unwatch("", awaited)
+            gateway.unwatch("", waiter)
         if gateway.progress[partition].next_offset < end:
             raise Problem("unavailable").retry_after(5)
 

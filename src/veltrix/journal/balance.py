@@ -60,18 +60,18 @@ class BalanceCheck:
     async def check_next(self) -> None:
         """Check a limited number of registrations. After a `PortError`, the next call continues."""
         for _ in range(min(len(self._unchecked), limits.JOURNAL_CHECKS_AT_ONCE)):
-            unchecked = self._unchecked.popleft()
+            pending = self._unchecked.popleft()
             try:
-                await self._check(unchecked)
+                await self._check(pending)
             except PortError:
-                self._unchecked.appendleft(unchecked)
+                self._unchecked.appendleft(pending)
                 raise
 
-    async def _check(self, unchecked: _Unchecked) -> None:
-        newest, expected = unchecked.row, sums_of_account(unchecked.registration)
+    async def _check(self, pending: _Unchecked) -> None:
+        newest, expected = pending.row, sums_of_account(pending.registration)
         stored = [
             row.row
-            for order in sorted(unchecked.orders | {order for _, order, _, _ in expected})
+            for order in sorted(pending.orders | {order for _, order, _, _ in expected})
             async for row in scan_rows(self._store, RowFilter(newest.organizer, order))
             if row.registration == newest.registration and row.seq <= newest.seq
         ]

@@ -33,8 +33,9 @@ class Closing(msgspec.Struct, frozen=True):
     titles: dict[str, Text]
     """The event titles at the time of closing, by event id."""
     closed_ms: int = 0
-    """Payment providers' transactions are included if recorded by this time. 0 in closings of release
-    0.8.0, which keep that release's sheets.
+    """The time of closing. Only payment provider transactions that were recorded by then are included.
+
+    It is 0 for months closed by release 0.8.0, whose exports keep that release's format.
     """
     statements: dict[str, bool] = {}
     """For each payment provider account, whether its statement was complete. Empty in release 0.8.0."""
@@ -56,9 +57,10 @@ class ClosedMonths:
         return month
 
     def month_of_provider_row(self, row: ProviderRow) -> str:
-        """Return the month in which a provider row counts.
+        """Return the accounting month of a payment provider's transaction.
 
-        The history of a newly connected account counts after all closed months, so that balances carry over.
+        Past transactions of a newly connected account count after the months that were closed without the
+        account. This keeps each month's opening balance equal to the previous month's closing balance.
         """
         closed_without_account = (
             closing.month
@@ -104,10 +106,13 @@ class ClosingStore:
     async def load(self, organizer: str) -> ClosedMonths:
         return ClosedMonths([record.value async for record in self._records.scan(organizer)])
 
-    async def add(self, organizer: str, earlier: ClosedMonths, closing: Closing, now_ms: int) -> bool:
-        """Store a closing whose position was taken after `earlier` was loaded. Returns False and stores
-        nothing if any month has been closed since."""
-        number = str(len(earlier.closings) + 1)
+    async def add(self, organizer: str, snapshot: ClosedMonths, closing: Closing, now_ms: int) -> bool:
+        """Store a closing and return True, or return False if any month was closed since `snapshot` was
+        loaded.
+
+        The caller must load `snapshot` before it determines `closing.position`.
+        """
+        number = str(len(snapshot.closings) + 1)
         return all(await self._records.add(self._records.new(organizer, number, closing, now_ms)))
 
 

@@ -6,7 +6,7 @@ rows are the difference between the accounts that `derive_account` computes befo
 The conversion keeps its own state in the journal store, under three kinds of keys:
 
 - A registration id: the last derived account.
-- An event id: the event's `_EventTerms`.
+- An event id: the event's `_EventSettings`.
 - An order id: the registrations of a booking or transfer, since a free order has no rows to find them by.
 
 In stored fields, `seat` means a ticket and `category` a ticket type.
@@ -144,24 +144,24 @@ class FactConverter:
     async def _rows(
         self, page: _Page, numbered: NumberedFact, registration: Registration
     ) -> list[Charge | Entry]:
-        fact, terms = numbered.fact, page.terms(numbered.fact.event)
+        fact, settings = numbered.fact, page.terms(numbered.fact.event)
         charges, entries = fact.charges, fact.entries
         stored_account = page.get(registration.id)
         if stored_account is not None or registration.account is UNSET:
-            today = _day_of(numbered, terms)
+            today = _day_of(numbered, settings)
             before = _EMPTY_ACCOUNT if stored_account is None else _decode_account(stored_account)
-            after = _account_after(registration, before, terms)
+            after = _account_after(registration, before, settings)
             # Charges are also derived for the registration's first fact under the current rules, because
             # those rules open the account at today's VAT rates.
             charges = charges_between(before, after, today)
             if registration.account is UNSET:
                 entries = _derived_entries(fact, before, after, today)
             page.put(registration.id, _state_of(after) if registration.account is UNSET else None)
-        movable = next((entry for entry in entries if entry.kind in _MAY_BE_MOVES), None)
-        if movable is not None and terms.series:
-            arrives = movable.kind is EntryKind.PAYMENT
-            if await self._rebookings.job_of(numbered, terms.series, arrives=arrives):
-                entries = tuple(_as_move(entry, _day_of(numbered, terms)) for entry in entries)
+        possible_move = next((entry for entry in entries if entry.kind in _MAY_BE_MOVES), None)
+        if possible_move is not None and settings.series:
+            is_incoming = possible_move.kind is EntryKind.PAYMENT
+            if await self._rebookings.job_of(numbered, settings.series, arrives=is_incoming):
+                entries = tuple(_as_move(entry, _day_of(numbered, settings)) for entry in entries)
         return [*charges, *entries]
 
 
@@ -183,11 +183,11 @@ def _currency(registration: Registration, page: _Page) -> str:
     return next(priced, "") or page.terms(registration.event).currency or registration.seats[0].currency
 
 
-def _day_of(fact: NumberedFact, terms: _EventTerms) -> str:
-    return local_day(fact.log_time_ms, terms.time_zone).isoformat()
+def _day_of(fact: NumberedFact, settings: _EventTerms) -> str:
+    return local_day(fact.log_time_ms, settings.time_zone).isoformat()
 
 
-def _account_after(registration: Registration, before: Account, terms: _EventTerms) -> Account:
+def _account_after(registration: Registration, before: Account, settings: _EventTerms) -> Account:
     """Return the account after a fact. Each ticket keeps the VAT rates at which it was charged."""
     if registration.is_test_mode:
         return _EMPTY_ACCOUNT
@@ -198,7 +198,7 @@ def _account_after(registration: Registration, before: Account, terms: _EventTer
     def rates(ticket: Ticket) -> Rates:
         return (
             charged.get((ticket.number, ticket.category))
-            or terms.rates.get(ticket.category)
+            or settings.rates.get(ticket.category)
             or rates_of(None)
         )
 
@@ -206,7 +206,10 @@ def _account_after(registration: Registration, before: Account, terms: _EventTer
 
 
 def _state_of(account: Account) -> bytes | None:
-    """Encode an account for storage, without references, which organizers may have typed."""
+    """Encode an account for storage.
+
+    Payment and refund references are omitted, because they are free text that organizers may have typed.
+    """
     if not account.charges and not account.payments:
         return None
     payments = tuple(replace(payment, reference="") for payment in account.payments)
@@ -219,7 +222,7 @@ def _derived_entries(fact: Fact, before: Account, after: Account, today: str) ->
     earlier_payments = {payment.id for payment in before.payments}
     entries = []
     for entry in entries_between(before, after, today):
-        if entry.from_pot is entry.to_pot is Pot.OUTSIDE:  # old rules merged or renamed a refund
+        if entry.from_pot is entry.to_pot is Pot.OUTSIDE:  # a refund was only merged or renamed
             continue
         if fact.kind in _TRANSFERS:
             entries.append(_as_move(entry, today))
@@ -227,7 +230,7 @@ def _derived_entries(fact: Fact, before: Account, after: Account, today: str) ->
             entries.append(replace(entry, kind=EntryKind.REFUND_FAILED, day=today))
         elif entry.kind is EntryKind.PAYMENT and entry.payment in earlier_payments:  # a further instalment
             entries.append(replace(entry, day=today))
-        elif entry.kind is EntryKind.REVERSAL and fact.reason in (None, REFUND):  # before rules 7
+        elif entry.kind is EntryKind.REVERSAL and fact.reason in (None, REFUND):  # rules versions 1 to 6
             entries.append(replace(entry, kind=EntryKind.REFUND))
         else:
             entries.append(entry)

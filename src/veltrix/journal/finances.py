@@ -173,7 +173,7 @@ class FinanceOperations:
         async for row, amount_minor in self._late_cash(selection, month, next_month(month)):
             if closed.month_of_fact(row.row.day, row.partition, row.seq) != month:
                 totals[row.currency].booked_later_minor += amount_minor
-        async for row, amount_minor in self._late_cash(selection, "", month):
+        async for row, amount_minor in self._late_cash(selection, first_month="", end_month=month):
             if closed.month_of_fact(row.row.day, row.partition, row.seq) == month:
                 totals[row.currency].from_closed_months_minor += amount_minor
 
@@ -187,7 +187,7 @@ class FinanceOperations:
         """
         since_ms = round(datetime.fromisoformat(f"{end_month}-01T00:00Z").timestamp() * 1000) - limits.DAY_MS
         row_filter = RowFilter(selection.organizer, "", selection.events, first_month, end_month)
-        async for row in self._journal.scan(row_filter, RowPosition(since_ms, 0, 0, 0)):
+        async for row in self._journal.scan(row_filter, RowPosition(since_ms, partition=0, seq=0, index=0)):
             if isinstance(row.row, Entry) and row.row.kind in CASH_SIGNS:
                 yield row, CASH_SIGNS[row.row.kind] * row.row.amount_minor
 
@@ -195,7 +195,12 @@ class FinanceOperations:
         async for record in self._provider_rows.scan(selection.organizer, about=selection.month):
             row, currency = record.value, record.value.movement.currency
             if row.is_ours and (not selection.events or row.event in selection.events):
-                total = totals.setdefault(currency, JournalTotal(currency, 0, 0, 0, 0, []))
+                total = totals.setdefault(
+                    currency,
+                    JournalTotal(
+                        currency, received_minor=0, returned_minor=0, due_minor=0, refund_minor=0, events=[]
+                    ),
+                )
                 total.provider_fee_minor = (total.provider_fee_minor or 0) + row.fee_minor
                 total.payout_minor = (total.payout_minor or 0) + row.payout_minor
 
@@ -235,9 +240,9 @@ class FinanceOperations:
     async def list_payments(self, request: HttpRequest, key: ApiKey, query: Query) -> JournalPaymentPage:
         selection, before = _selection(key, query), _position(query, key.organizer)
         await catch_up(self._journal)
-        lines, last = await self._lines(selection, before, page_size(query))
-        items = [await self._payment(key, line, request.language) for line in lines]
-        position = last and ".".join(map(str, (last.day, *last.position)))
+        transactions, last_position = await self._lines(selection, before, page_size(query))
+        items = [await self._payment(key, transaction, request.language) for transaction in transactions]
+        position = last_position and ".".join(map(str, (last_position.day, *last_position.position)))
         next_cursor = encode_cursor("journal_payments", key.organizer, position) if position else None
         return JournalPaymentPage(items, next_cursor)
 
@@ -245,30 +250,37 @@ class FinanceOperations:
         self, selection: MonthFilter, before: CashPosition | None, limit: int
     ) -> tuple[list[_Line], CashPosition | None]:
         """Return a page of payments and refunds, and the position of its last row if more follow."""
-        lines: dict[tuple[EntryKind, str, str], _Line] = {}
+        transactions: dict[tuple[EntryKind, str, str], _Line] = {}
         while rows := await self._journal.cash_rows(selection, before, limits.JOURNAL_PAGE_ROWS):
             for row in rows:
                 entry = row.row
                 assert isinstance(entry, Entry), "only entries move money"
                 identity = entry.kind, entry.refund or entry.payment, entry.day
-                if identity not in lines and len(lines) == limit:
-                    return list(lines.values()), before
-                line = lines.setdefault(identity, _Line(row, entry))
-                line.amount_minor += CASH_SIGNS[entry.kind] * entry.amount_minor
+                if identity not in transactions and len(transactions) == limit:
+                    return list(transactions.values()), before
+                transaction = transactions.setdefault(identity, _Line(row, entry))
+                transaction.amount_minor += CASH_SIGNS[entry.kind] * entry.amount_minor
                 before = row.cash_position
-        return list(lines.values()), None
+        return list(transactions.values()), None
 
-    async def _payment(self, key: ApiKey, line: _Line, language: str) -> JournalPayment:
-        entry, event = line.entry, await self._event(line.row.event)
+    async def _payment(self, key: ApiKey, transaction: _Line, language: str) -> JournalPayment:
+        entry, event = transaction.entry, await self._event(transaction.row.event)
         return JournalPayment(
-            *(entry.day, entry.kind, entry.source, line.amount_minor, line.row.currency),
-            await self._payer_name(key, line),
-            line.row.registration,
+            entry.day,
+            entry.kind,
+            entry.source,
+            transaction.amount_minor,
+            transaction.row.currency,
+            await self._payer_name(key, transaction),
+            transaction.row.registration,
             None if event is None else OtherEvent.of(event, language),
         )
 
-    async def _payer_name(self, key: ApiKey, line: _Line) -> str | None:
-        registration, payer = await self._queries.registration(line.row.registration), line.entry.payer
+    async def _payer_name(self, key: ApiKey, transaction: _Line) -> str | None:
+        registration, payer = (
+            await self._queries.registration(transaction.row.registration),
+            transaction.entry.payer,
+        )
         if registration is None:
             return None
         if payer == order_of(registration):

@@ -136,8 +136,8 @@ class Journal:
     def lag_s(self) -> float:
         """For how long facts have waited for the background task."""
         now_s = self._clock.monotonic_s()
-        following_s = now_s if self._following_since_s is None else self._following_since_s
-        return now_s - min([following_s, *self._due.values()])
+        current_due_since_s = now_s if self._following_since_s is None else self._following_since_s
+        return now_s - min([current_due_since_s, *self._due.values()])
 
     async def catch_up(self) -> dict[int, int]:
         """Wait until the journal includes all current facts, and return each partition's last sequence
@@ -242,7 +242,7 @@ class Journal:
             self._due[partition] = self._clock.monotonic_s()
         self._wake.set()
 
-    async def _follow(self, give_way: Throttle) -> None:
+    async def _follow(self, throttle: Throttle) -> None:
         for partition in sorted(self._due):
             waited_s = self._clock.monotonic_s() - self._due[partition]
             if not self._roles[partition].is_writer and waited_s < limits.JOURNAL_STANDBY_S:
@@ -250,10 +250,10 @@ class Journal:
                 continue
             self._following_since_s = since_s = self._due.pop(partition)
             try:
-                await give_way()
+                await throttle()
                 last = self._buffers[partition].last
                 last_seq = await self._last_seq(partition) if last is None else last.seq
-                if not await self._advance(partition, last_seq, give_way):
+                if not await self._advance(partition, last_seq, throttle):
                     self._schedule(partition)
             except BaseException:
                 self._due[partition] = since_s
@@ -271,30 +271,33 @@ class Journal:
             self._verified.discard(partition)
             return False
         page = self._buffers[partition].page_after(stored_seq)
-        return stored_seq == last_seq or (page is not None and not page[0] and page[1].seq >= last_seq)
+        if page is None:
+            return stored_seq == last_seq
+        relevant_facts, last_fact = page
+        return stored_seq == last_seq or (not relevant_facts and last_fact.seq >= last_seq)
 
-    async def _advance(self, partition: int, last_seq: int, pause: Throttle) -> bool:
+    async def _advance(self, partition: int, last_seq: int, throttle: Throttle) -> bool:
         """Store the facts up to `last_seq`. False if some are left to another process."""
-        role = self._roles[partition]
+        writer_state = self._roles[partition]
         while True:
             async with self._writing:
                 cursor = await self._verified_cursor(partition)
-                role.observe(cursor.seq)
+                writer_state.observe(cursor.seq)
                 self._buffers[partition].drop_until(cursor.seq)
                 if cursor.seq >= last_seq or (
-                    not role.is_writer and self._is_complete(partition, cursor.seq, last_seq)
+                    not writer_state.is_writer and self._is_complete(partition, cursor.seq, last_seq)
                 ):
-                    role.stalled_since_s = None
+                    writer_state.stalled_since_s = None
                     return True
-                if not role.may_write(self._clock.monotonic_s()):
+                if not writer_state.may_write(self._clock.monotonic_s()):
                     return False
                 stored_seq = await self._store_page(partition, cursor)
                 if stored_seq is None:
                     return False
-                role.is_writer, role.stored_seq = True, stored_seq
+                writer_state.is_writer, writer_state.stored_seq = True, stored_seq
             if stored_seq >= last_seq:
                 return True
-            await pause()
+            await throttle()
 
     async def _verified_cursor(self, partition: int) -> Cursor:
         """Return the cursor, first resetting the partition if the ledger was restored from an older

@@ -38,7 +38,7 @@ class LegacyRebookings:
     async def job_of(self, numbered: NumberedFact, series: str, *, arrives: bool) -> str:
         """Return the id of the rebooking job that caused the fact, or "" if there is none.
 
-        `arrives` is true for a credit at the new occurrence, and false for a debit at the old one.
+        `is_incoming` is true for a credit at the new occurrence, and false for a debit at the old one.
         """
         fact, registration = numbered.fact, numbered.fact.registration
         if registration is None or (arrives and registration.source is not Source.ORGANIZER):

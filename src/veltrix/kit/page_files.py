@@ -120,11 +120,11 @@ def _kit_assets(package: str) -> Mapping[str, bytes]:
 
     A stylesheet like `50-money.console.css` is included only for the package that it names.
     """
-    endings = ([".css"], [PurePath(package).suffix, ".css"])
+    included_suffixes = ([".css"], [PurePath(package).suffix, ".css"])
     styles = {
         file.name: file
         for file in (files(_KIT) / "styles").iterdir()
-        if PurePath(file.name).suffixes in endings
+        if PurePath(file.name).suffixes in included_suffixes
     }
     stylesheet = b"".join(styles[name].read_bytes() for name in sorted(styles))
     return {

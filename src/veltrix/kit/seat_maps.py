@@ -24,7 +24,10 @@ _COLOURS: Final = 6
 
 
 def area_class(hall: Hall, pool: str) -> str:
-    """Return a price area's CSS class. Wheelchair spaces sort last, so they shift no other colour."""
+    """Return a price area's CSS class, which sets its colour.
+
+    The wheelchair pool is numbered last, so that adding it does not change the colours of the other areas.
+    """
     pools = sorted(hall.capacities, key=lambda other: other == WHEELCHAIR_POOL)
     return f"price-area-{pools.index(pool) % _COLOURS}"
 
@@ -36,6 +39,7 @@ class Drawing:
     """
 
     pitch: Final = 20
+    """The distance between neighbouring seats, and between rows, in SVG units."""
 
     def __init__(self, hall: Hall, rows: Sequence[Row]) -> None:
         self.hall = hall
@@ -94,18 +98,22 @@ class SeatMap:
         self, hall: Hall, taken: Set[str], tickets: Sequence[MapTicket], part: str, language: str
     ) -> None:
         self._hall, self._taken, self._language, self.tickets = hall, taken, language, tickets
-        pools = dict.fromkeys(hall.spots[ticket.spot].pool for ticket in tickets)
-        self.parts = {name: drawing for name, drawing in _parts(hall).items() if drawing.areas.keys() & pools}
+        ticket_pools = dict.fromkeys(hall.spots[ticket.spot].pool for ticket in tickets)
+        self.parts = {
+            name: drawing for name, drawing in _parts(hall).items() if drawing.areas.keys() & ticket_pools
+        }
         own_part = next((name for name, drawing in self.parts.items() if tickets[0].spot in drawing.dots), "")
         self.part = part if part in self.parts else own_part or next(iter(self.parts))
         self.drawing = self.parts[self.part]
-        self.paths, dots = defaultdict[str, str](str), self.drawing.dots.copy()
+        self.paths, remaining_dots = defaultdict[str, str](str), self.drawing.dots.copy()
         for pool, colour in sorted(self.drawing.areas.items()):
-            style = colour + (" spots-wheelchair" if pool == WHEELCHAIR_POOL else "")
-            style += "" if pool in pools else " spots-other"
-            free = [dots.pop(key) for key in _options(self.drawing, pool, language) if key not in taken]
-            self.paths[style] += "".join(free)
-        self.paths["spots-taken"] = "".join(dots.values())
+            css_classes = colour + (" spots-wheelchair" if pool == WHEELCHAIR_POOL else "")
+            css_classes += "" if pool in ticket_pools else " spots-other"
+            free_dots = [
+                remaining_dots.pop(key) for key in _options(self.drawing, pool, language) if key not in taken
+            ]
+            self.paths[css_classes] += "".join(free_dots)
+        self.paths["spots-taken"] = "".join(remaining_dots.values())
         self.paths["spots-mine"] = "".join(self.drawing.dots.get(ticket.spot, "") for ticket in tickets)
 
     def party_label(self, row: Row) -> str:
@@ -129,9 +137,9 @@ def _parts(hall: Hall) -> dict[str, Drawing]:
     """Return a drawing of each section by name, splitting large sections into bands of rows."""
     parts = {}
     for section in hall.sections:
-        size = max(1, limits.SEAT_MAP_CELLS_MAX // max(1, *(len(row.cells) for row in section.rows)))
-        for start in range(0, len(section.rows), size):
-            rows = section.rows[start : start + size]
+        rows_per_part = max(1, limits.SEAT_MAP_CELLS_MAX // max(1, *(len(row.cells) for row in section.rows)))
+        for start in range(0, len(section.rows), rows_per_part):
+            rows = section.rows[start : start + rows_per_part]
             parts[f"{section.name} {rows[0].name}\N{EN DASH}{rows[-1].name}".strip()] = Drawing(hall, rows)
     return parts
 

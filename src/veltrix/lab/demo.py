@@ -77,18 +77,18 @@ class DemoResult:
     @property
     def verdict(self) -> Verdict:
         """Return the load's verdict, or FAIL if notices, mails or the audit are wrong."""
-        load = self.report.verdict
-        reasons = [load.reason] if load.word != "PASS" else []
-        still_open = {name: count for name, count in self.notices.items() if count and name != "accepted"}
-        if still_open:
-            reasons.append("notices: " + ", ".join(f"{count:,} {name}" for name, count in still_open.items()))
+        load_verdict = self.report.verdict
+        reasons = [load_verdict.reason] if load_verdict.word != "PASS" else []
+        unsent = {name: count for name, count in self.notices.items() if count and name != "accepted"}
+        if unsent:
+            reasons.append("notices: " + ", ".join(f"{count:,} {name}" for name, count in unsent.items()))
         if self.mail_problems:
             reasons.append(f"not told once: {len(self.mail_problems):,}, such as {self.mail_problems[0]}")
         if self.mails != self.notices.get("accepted", 0):
             reasons.append(f"{self.mails:,} mails for {self.notices.get('accepted', 0):,} notices")
         if self.audit.get("verdict") != "PASS":
             reasons.append(f"audit: {self.audit.get('reason') or self.audit.get('verdict')}")
-        return Verdict("FAIL" if reasons else "PASS", "; ".join(reasons), load.note)
+        return Verdict("FAIL" if reasons else "PASS", "; ".join(reasons), load_verdict.note)
 
 
 def run_demo(
@@ -110,7 +110,7 @@ def run_demo(
                 "Starting",
                 f"veltrix serve, on a free port, with default settings; files in {run_directory}",
             )
-            raise_file_limit()  # the platform inherits it, also where its own attempt is refused
+            raise_file_limit()  # the server inherits the limit, even if it cannot raise it itself
             platform = LocalPlatform.start(run_directory)
             _print_step(progress_console, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
             result = _run_sale(platform, people, progress_console)
@@ -304,10 +304,10 @@ def _interruptible() -> Iterator[None]:
         interrupted = True
         raise KeyboardInterrupt
 
-    numbers = [
+    signums = [
         number for number in (signal.SIGINT, signal.SIGTERM) if signal.getsignal(number) != signal.SIG_IGN
     ]
-    old_handlers = {number: signal.signal(number, interrupt) for number in numbers}
+    old_handlers = {number: signal.signal(number, interrupt) for number in signums}
     try:
         yield
         if interrupted:

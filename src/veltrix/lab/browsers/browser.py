@@ -33,7 +33,11 @@ _STREAM: Final = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n"
 
 
 class Step(StrEnum):
-    """The kinds of requests, in the order of a visit."""
+    """The kinds of requests, in the order of a visit.
+
+    "Files" are a page's assets, the "line" is the queue of undecided orders, and the "own page" shows the
+    visitor's order.
+    """
 
     EVENT_PAGE = "event page"
     FILES = "files"
@@ -182,16 +186,16 @@ class Browser:
         self, step: Step, urls: Sequence[str], headers: str, form: str | None = None, language: str = ""
     ) -> list[Response]:
         """Send pipelined requests and return the responses, retrying if a reused connection was closed."""
-        site, method, end = self._site, "GET", "\r\n"
+        site, method, request_tail = self._site, "GET", "\r\n"
         if site.before_request is not None:
             await site.before_request(step)
         if form is not None:
             method = "POST"
-            end = f"{_FORM}Content-Length: {len(form)}\r\n\r\n{form}"
-        common = f"{self._headers}Accept-Language: {language or self._languages}\r\n{headers}"
+            request_tail = f"{_FORM}Content-Length: {len(form)}\r\n\r\n{form}"
+        common_headers = f"{self._headers}Accept-Language: {language or self._languages}\r\n{headers}"
         responses: list[Response] = []
         while len(responses) < len(urls):
-            connection, answered = self._connection, len(responses)
+            connection, response_count = self._connection, len(responses)
             is_new = connection is None or not connection.is_free
             if connection is None or is_new:
                 self.close()
@@ -200,17 +204,17 @@ class Browser:
                     self._person, self._connection_count
                 )
             requests = [
-                f"{method} {url} HTTP/1.1\r\n{common}{self._cookie_header(url)}{end}"
-                for url in urls[answered:]
+                f"{method} {url} HTTP/1.1\r\n{common_headers}{self._cookie_header(url)}{request_tail}"
+                for url in urls[response_count:]
             ]
             site.traffic[step].requests += len(requests)
             connection.send("".join(requests).encode(), site.traffic[step])
             try:
-                for url in urls[answered:]:
+                for url in urls[response_count:]:
                     responses.append(response := await connection.response())
                     self._record_response(step, method, url, response)
             except ConnectionLost:
-                if connection.has_timed_out or (is_new and len(responses) == answered):
+                if connection.has_timed_out or (is_new and len(responses) == response_count):
                     raise
         return responses
 

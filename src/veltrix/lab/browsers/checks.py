@@ -80,21 +80,23 @@ def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[st
     """
     if history.ledger is None or history.pools is None or not history.rules.exclusive:
         return
-    rules, free = history.rules, {pool.key: pool.free for pool in history.pools}
-    waiting = sum(row.status == "waitlisted" for row in history.ledger)
-    last_ns = max(
+    rules, free_seats = history.rules, {pool.key: pool.free for pool in history.pools}
+    waitlisted_count = sum(row.status == "waitlisted" for row in history.ledger)
+    last_accepted_ns = max(
         (attempt.sent_ns for attempt in history.attempts if attempt.outcome is Outcome.ACCEPTED), default=0
     )
 
     def has_room(ticket_types: Sequence[str]) -> bool:
-        need = Counter(pool for ticket_type in ticket_types for pool in rules.categories[ticket_type])
-        if all(seats <= free[pool] for pool, seats in need.items()) and not waiting:
+        needed_seats = Counter(pool for ticket_type in ticket_types for pool in rules.categories[ticket_type])
+        if all(seats <= free_seats[pool] for pool, seats in needed_seats.items()) and not waitlisted_count:
             return True
-        return waiting < (rules.waitlist or 0) and all(rules.capacities[pool] >= need[pool] for pool in need)
+        return waitlisted_count < (rules.waitlist or 0) and all(
+            rules.capacities[pool] >= needed_seats[pool] for pool in needed_seats
+        )
 
     has_any_room = any(has_room([ticket_type]) for ticket_type in rules.categories)
     for visit in visits:
-        if visit.result is Result.SOLD_OUT and (has_any_room or visit.seen_ns < last_ns):
+        if visit.result is Result.SOLD_OUT and (has_any_room or visit.seen_ns < last_accepted_ns):
             yield "the page said “sold out” while there was room"
         elif visit.result is Result.TOO_LATE and has_room(visit.categories):
             yield "an order was answered with “sold out” while there was room"

@@ -197,9 +197,9 @@ class Network:
 
     def address(self, person: int) -> str:
         """Return the person's IP address."""
-        rest, third = divmod(person, 256)
-        fourth, second = divmod(rest, 254)
-        return f"{10 if self.is_forwarded else 127}.{1 + second}.{third}.{1 + fourth % 254}"
+        rest, third_octet = divmod(person, 256)
+        fourth_octet, second_octet = divmod(rest, 254)
+        return f"{10 if self.is_forwarded else 127}.{1 + second_octet}.{third_octet}.{1 + fourth_octet % 254}"
 
     async def connect(self, person: int, attempt: int) -> Connection:
         """Connect; each attempt of a person goes to the next target. Raises `ConnectionLost`."""
@@ -224,7 +224,10 @@ class Network:
         self._connections.discard(connection)
 
     async def watch(self) -> None:
-        """End silent connections until cancelled. A timer for each request would cost more."""
+        """Close connections that have timed out, until cancelled.
+
+        One periodic sweep is cheaper than a timer per request.
+        """
         while True:
             await asyncio.sleep(_SWEEP_S)
             limit_s = time.monotonic() - self._timeout_s

@@ -36,7 +36,8 @@ class ProcessTree:
         children = defaultdict(list)
         for path in _PROCESSES.glob("[0-9]*/stat"):
             with suppress(OSError, IndexError):  # the process has exited
-                children[int(path.read_text().rpartition(")")[2].split()[1])].append(int(path.parent.name))
+                parent_pid = int(path.read_text().rpartition(")")[2].split()[1])
+                children[parent_pid].append(int(path.parent.name))
         self._pids = [root]
         for pid in self._pids:
             self._pids += children[pid]  # the loop also visits the appended children
@@ -96,7 +97,7 @@ async def cpu_s_of_request(processes: ProcessTree, url: str, count: int, timeout
     site = Site(Network([target], timeout_s), target.authority, frozenset())
 
     async def send_requests(person: int) -> None:
-        with closing(Browser(site, person, "en-US,en;q=0.9", None)) as browser:
+        with closing(Browser(site, person, "en-US,en;q=0.9", log=None)) as browser:
             for _ in remaining:
                 if (status := (await browser.fetch(Step.EVENT_PAGE, target.path)).status) != 200:
                     raise ErrorPage(f"{target.path}: {status}")

@@ -26,7 +26,7 @@ from veltrix.lab.load.progress import REFRESH_S, ProgressListener
 LOGGED_VISITS: Final = 20
 """The number of visits, from the first, that keep a log of their requests."""
 _BACKGROUND_CONNECTIONS: Final = 64
-_START_BATCH: Final = 200  # people who start before responses are read again
+_START_BATCH: Final = 200  # visits to start before yielding to the event loop
 _LANGUAGES: Final = (
     "en-US,en;q=0.9",
     "en-GB,en-US;q=0.9,en;q=0.8",
@@ -68,6 +68,7 @@ class Crowd:
         if lockstep is not None and self._max_concurrent < len(self.visits):
             raise ClientError(f"{len(self.visits):,} people in lockstep need as many connections")
         self._has_waited = False
+        # In a closed loop, a visitor arrives only when another leaves, so waiting for a slot is not latency.
         self._is_closed_loop = not (options.over_s or load.open_loop) and self._wanted_concurrent < len(
             self.visits
         )
@@ -120,7 +121,7 @@ class Crowd:
         for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
             if early_s > 0 or visit.number % _START_BATCH == 0:
-                await asyncio.sleep(max(early_s, 0.001))  # a loop's timer has 1 ms; a shorter one would spin
+                await asyncio.sleep(max(early_s, 0.001))  # sleeping less than 1 ms would busy-wait
             self._has_waited |= slots.locked()
             await slots.acquire()
             visit.arrived_ns = time.monotonic_ns() if self._is_closed_loop else start_ns + offset_ns
@@ -152,7 +153,7 @@ class Crowd:
 
     async def _serve_background(self, number: int) -> None:
         """Send queued background requests. Failures are ignored, because a visitor would not see them."""
-        browser = Browser(replace(self._site, before_request=None), number, _LANGUAGES[0], None)
+        browser = Browser(replace(self._site, before_request=None), number, _LANGUAGES[0], log=None)
         try:
             while True:
                 with suppress(ConnectionLost):
@@ -170,12 +171,12 @@ def _arrivals_ns(options: BrowserOptions) -> list[int]:
     load = options.load
     if load.rate_per_s is not None:
         return draw_schedule(load.rate_per_s, load.duration_s, load.gaps, load.seed)
-    random = Random(f"{load.seed}/schedule")  # noqa: S311 - a schedule to be repeated, no secret
+    random = Random(f"{load.seed}/schedule")  # noqa: S311 - reproducible test data
     return sorted(round(random.random() * options.over_s * 1e9) for _ in range(load.registrants))
 
 
 def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) -> list[Visit]:
-    random = Random(f"{options.load.seed}/people")  # noqa: S311 - a mix to be repeated, no secret
+    random = Random(f"{options.load.seed}/people")  # noqa: S311 - reproducible test data
     weights = options.load.mix.party_weights
     ticket_types = [list(event.rules.categories) for event in events]
     visits = []
@@ -188,7 +189,7 @@ def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) ->
             random.choice(_LANGUAGES),
             party_size,
             ticket_type,
-            random.random() < options.reloads,
+            is_impatient=random.random() < options.reloads,
         )
         visit.log = [] if number < LOGGED_VISITS else None
         visits.append(visit)

@@ -152,7 +152,7 @@ def _result(content: str, language: str) -> Result | None:
     """Detect the visit's result from the tickets, the order heading or the event's notice."""
     text = texts(language, "pages")
     heading = match[1] if (match := _HEADING.search(content)) else ""
-    if 'class="stubs"' in content:
+    if 'class="stubs"' in content:  # the list of tickets
         return Result.TICKET
     if unescape(heading) == text["status_waitlisted"]:
         return Result.WAITLIST
@@ -171,12 +171,12 @@ def _form(content: str) -> Form | None:
     tag, _, inner = content[start : content.find("</form>", start)].partition(">")
     controls = list(_controls(inner))
     buttons = [control for control in controls if control["type"] == "submit"]
-    orders = any(button.get("id") == "order" for button in buttons)
+    places_order = any(button.get("id") == "order" for button in buttons)
     submitter = {button["name"]: button["value"] for button in buttons if button.get("name") == "step"}
-    if not (orders or submitter):
+    if not (places_order or submitter):
         return None
     values: dict[str, str] = {}
-    empty, quantities = {}, {}
+    required_inputs, quantities = {}, {}
     for control in controls:
         name, kind, value = control.get("name"), control["type"], control.get("value", "")
         if name is None or "disabled" in control or kind in ("submit", "button"):
@@ -186,14 +186,22 @@ def _form(content: str) -> Form | None:
                 values[name] = value or "on"
             continue
         values[name] = value
-        if name.startswith("n.") and "max" in control:
+        if name.startswith("n.") and "max" in control:  # `n.<ticket type>` is a quantity field
             quantities[name] = int(control["max"])
         elif "required" in control and not value:
-            empty[name] = kind
-    data = _attributes(tag)
-    settings = json.loads(data.get("data-settings", "{}"))
+            required_inputs[name] = kind
+    attributes = _attributes(tag)
+    settings = json.loads(attributes.get("data-settings", "{}"))
     return Form(
-        data["method"].upper(), data["action"], values, empty, quantities, orders, submitter, data, settings
+        attributes["method"].upper(),
+        attributes["action"],
+        values,
+        required_inputs,
+        quantities,
+        places_order,
+        submitter,
+        attributes,
+        settings,
     )
 
 

@@ -92,10 +92,10 @@ def print_tables(report: BrowserReport, console: Console) -> None:
     load_report.print_table(report.orders, console)
 
 
-def _table(first: str, *numbers: str) -> Table:
+def _table(label_column: str, *number_columns: str) -> Table:
     table = Table(box=SIMPLE_HEAD, show_edge=False, pad_edge=False)
-    table.add_column(first, no_wrap=True)
-    for name in numbers:
+    table.add_column(label_column, no_wrap=True)
+    for name in number_columns:
         table.add_column(name, justify="right", no_wrap=True)
     return table
 
@@ -125,7 +125,7 @@ def as_json(report: BrowserReport) -> dict[str, Any]:
         "results": {
             result.name.lower(): {
                 "count": count,
-                "waited": asdict(waited) if (waited := report.waited(result)) else None,
+                "waited": asdict(latency) if (latency := report.waited(result)) else None,
             }
             for result, count in report.results.items()
         },

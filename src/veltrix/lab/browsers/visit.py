@@ -1,4 +1,7 @@
-"""Simulates one visit: the actions of the person and of the page scripts.
+"""Simulates one visit of a load test: the actions of the person and of the page scripts.
+
+An order waits "in line" until the server's decision, which accepts or refuses it. The "own page" then shows
+the visitor's order.
 
 A comment names the script that each group of methods imitates. tests/system/lab/browsers/test_real_browser.py
 compares the simulation with Chromium.
@@ -125,12 +128,12 @@ class Visitor:
         )
         if visit.is_impatient:
             page = await browser.reload()
-        forms, until_s = 0, time.monotonic() + PATIENCE_S
+        submitted_forms, until_s = 0, time.monotonic() + PATIENCE_S
         while visit.result is None:
             if page is None:
                 page = await self._at_provider()
-            elif page.form is not None and forms < _FORMS_MAX:
-                forms += 1
+            elif page.form is not None and submitted_forms < _FORMS_MAX:
+                submitted_forms += 1
                 page = await (self._order(page, page.form) if page.form.orders else self._choose(page.form))
             elif page.result in ORDERS:
                 await self._stay_on_own_page(page)
@@ -161,8 +164,9 @@ class Visitor:
         browser = self._browser
         step = Step.LINE if "/d/" in browser.address else Step.PAYMENT
         if page.refresh is not None:
-            await asyncio.sleep(page.refresh[0])
-            return await browser.open(step, page.refresh[1] or browser.address)
+            delay_s, refresh_url = page.refresh
+            await asyncio.sleep(delay_s)
+            return await browser.open(step, refresh_url or browser.address)
         if waiting := page.element('id="waiting"'):
             return await self._wait_for_provider(waiting)
         if page.element('name="do" value="pay"'):
@@ -186,31 +190,33 @@ class Visitor:
         if visit.person is None:
             visit.person = draw_person(settings.random, visit.number, settings.tag, 1)
         person = visit.person
-        typed = {
+        entered_values = {
             name: person.email if kind == "email" else _ANSWERS.get(kind, person.name)
             for name, kind in form.empty.items()
         }
-        values = {**form.values, **typed, **self._quantities(form)}
-        counted = [name[2:] for name in form.quantities for _ in range(int(values[name]))]
+        values = {**form.values, **entered_values, **self._quantities(form)}
+        selected_types = [
+            name.removeprefix("n.") for name in form.quantities for _ in range(int(values[name]))
+        ]
         visit.categories = tuple(
-            counted or (values[name] for name in values if _TICKET_TYPE_FIELD.fullmatch(name))
+            selected_types or (values[name] for name in values if _TICKET_TYPE_FIELD.fullmatch(name))
         )
         return values
 
     # checkout_base.js
 
-    def _watch_seats(self, every_s: float) -> None:
+    def _watch_seats(self, interval_s: float) -> None:
         """Poll for free seats at this interval. An interval of 0 stops polling."""
-        if every_s == self._seats_every_s or self._settings.in_background is None:
+        if interval_s == self._seats_every_s or self._settings.in_background is None:
             return
         if self._seats_timer is not None:
             self._seats_timer.cancel()
-        self._seats_timer, self._seats_every_s = None, every_s
-        if every_s:
+        self._seats_timer, self._seats_every_s = None, interval_s
+        if interval_s:
             self._schedule_seat_poll()
 
     def _schedule_seat_poll(self) -> None:
-        pause_s = self._pause_s(self._seats_every_s, 0)
+        pause_s = self._pause_s(self._seats_every_s, errors=0)
         self._seats_timer = asyncio.get_running_loop().call_later(pause_s, self._poll_seats)
 
     def _poll_seats(self) -> None:
@@ -218,8 +224,8 @@ class Visitor:
         self._settings.in_background(Step.SEATS, self._seats_address)
         self._schedule_seat_poll()
 
-    def _pause_s(self, seconds: float, errors: int) -> float:
-        return max(seconds, min(1 << errors, 20)) * (1 + self._settings.random.random() / 2)
+    def _pause_s(self, minimum_s: float, errors: int) -> float:
+        return max(minimum_s, min(1 << errors, 20)) * (1 + self._settings.random.random() / 2)
 
     # ticket_card.js
 
@@ -240,9 +246,9 @@ class Visitor:
             await self._browser.load_files(Step.FILES, [form.data["data-countdown"]])  # countdown.js
             await self._browser.fetch(Step.SEATS, f"{form.data['data-root']}time", "")
             await asyncio.sleep(opens_ms / 1000 - time.time())
-        if wishes := self._settings.wishes[: len(visit.categories)]:
+        if preferred_seats := self._settings.wishes[: len(visit.categories)]:
             await self._browser.open(Step.FORM, form.action, _urlencode(values | {"redraw": "spots"}))
-            values |= {f"s{index}.spot": wish for index, wish in enumerate(wishes)}
+            values |= {f"s{index}.spot": seat for index, seat in enumerate(preferred_seats)}
         if self._settings.typing_s and not visit.ordered_ns:
             await asyncio.sleep(self._settings.typing_s)
         if self._settings.before_order and not visit.ordered_ns:
@@ -264,7 +270,7 @@ class Visitor:
             if order["status"] == "held" and (order.get("payment") or {}).get("method") == "online":
                 return await self._browser.open(Step.PAYMENT, f"{order_url}/checkout?lang={language}")
             return await self._browser.open(Step.OWN_PAGE, f"{order_url}?lang={language}&done=register")
-        if "location" in reply:  # ticket_card.js, after a reload in line that shows no form any more
+        if "location" in reply:  # still undecided, and the reloaded page had no form (ticket_card.js)
             receipt = reply["location"].rpartition("/")[2]
             return await self._browser.open(Step.LINE, f"{root}d/{receipt}?lang={language}")
         if reply.get("refusal") in _SOLD_OUT:
@@ -382,7 +388,7 @@ class Visitor:
                 with suppress(ConnectionLost):
                     await self._wait_for_version(order)
                     return await browser.open(Step.OWN_PAGE, order["data-page"])
-                await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, 0))
+                await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, errors=0))
         finally:
             checks.cancel()
         raise ErrorPage(f"{Step.PAYMENT}: no result")

@@ -39,10 +39,10 @@ class Activity(NamedTuple):
     cpu_s: float
 
     def is_rush_since(self, earlier: Activity) -> bool:
-        passed_s = self.at_s - earlier.at_s
+        elapsed_s = self.at_s - earlier.at_s
         return (
-            self.commands - earlier.commands > limits.PLAN_RUSH_COMMANDS_PER_S * passed_s
-            or self.cpu_s - earlier.cpu_s > limits.PLAN_RUSH_CORES * passed_s
+            self.commands - earlier.commands > limits.PLAN_RUSH_COMMANDS_PER_S * elapsed_s
+            or self.cpu_s - earlier.cpu_s > limits.PLAN_RUSH_CORES * elapsed_s
         )
 
 
@@ -52,12 +52,15 @@ ReadActivity = Callable[[], Awaitable[Activity]]
 def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
     """Return a function that samples a platform's log, and its processes if they run on this machine."""
     processes = ProcessTree(pid) if pid else None
-    # A stale pid may have been reused, and the console starts this process as a child of the platform.
+    # Count only Veltrix processes, because a stale pid may have been reused. Exclude this process, which is a
+    # child of the platform when the benchmark is started from the web console.
     pids = [other for other in processes.running("veltrix") if other != os.getpid()] if processes else []
 
     async def read() -> Activity:
-        ends = [(await log.bounds(number))[1] for number in range(log.identity.partitions)] if log else []
-        return Activity(time.monotonic(), sum(ends), processes.cpu_s(pids) if processes else 0.0)
+        end_offsets = (
+            [(await log.bounds(partition))[1] for partition in range(log.identity.partitions)] if log else []
+        )
+        return Activity(time.monotonic(), sum(end_offsets), processes.cpu_s(pids) if processes else 0.0)
 
     return read
 

@@ -37,10 +37,10 @@ PEOPLE: Final = 2_000
 _TIMEOUT_S: Final = 300.0
 _QUESTIONS: Final = 30
 _RELOADS: Final = 0.2
-_PAYERS: Final = 8  # more would wait for the provider's limit
+_PAYERS: Final = 8  # more would hit the payment provider's rate limit
 _ENOUGH_SEATS: Final = 100_000
 _PROCESSES: Final = 2
-_SOCKET_BYTES: Final = 5_000  # in the kernel, which no process accounts for
+_SOCKET_BYTES: Final = 5_000  # kernel memory per socket, which a process's memory use does not include
 _SEATS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
 _EVENTS: Final = 8
 _BUSY_SHARE: Final = 0.95  # even a saturated process waits for the others now and then
@@ -78,7 +78,7 @@ class _StepRecorder(Lockstep):
         await self.run_step(step)
         self.costs[step] += self._usage.since(before)
         before = self._usage.read()
-        await self._meter.cpu_s(mails_due(visits))
+        await self._meter.cpu_s(mails_due(visits))  # called only to wait for the mails
         self.mails_s += self._usage.since(before).decider_s
 
 
@@ -106,9 +106,9 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
     async def journey(
         count: int, payment: Payment, seats: int = _ENOUGH_SEATS, questions: int = 0
     ) -> _Journey:
-        sale = replace(load, registrants=max(1, count), capacity=seats, questions=questions)
+        sale_options = replace(load, registrants=max(1, count), capacity=seats, questions=questions)
         return await _measure_journey(
-            platform, usage, BrowserOptions(load=sale, payment=payment, reloads=_RELOADS)
+            platform, usage, BrowserOptions(load=sale_options, payment=payment, reloads=_RELOADS)
         )
 
     await start_test_mode(HttpClient(Target.of(platform.url), key))
@@ -161,21 +161,24 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
     """
 
     async def rush(payment: Payment, events: int, seats_per_person: float) -> tuple[Cost, Cost]:
-        sale = replace(load, capacity=math.ceil(seats_per_person * load.registrants / events))
+        sale_options = replace(load, capacity=math.ceil(seats_per_person * load.registrants / events))
         meter = Meter(usage.processes, platform.spool, _TIMEOUT_S)
-        options = BrowserOptions(load=sale, payment=payment, events=events, reloads=_RELOADS)
-        crowd = await _create_crowd(platform, options, None)
+        options = BrowserOptions(load=sale_options, payment=payment, events=events, reloads=_RELOADS)
+        crowd = await _create_crowd(platform, options, recorder=None)
         before = usage.read()
         await _run(crowd)
         measured = usage.since(before) * (1 / _BUSY_SHARE)
-        await meter.cpu_s(mails_due(crowd.visits))
+        await meter.cpu_s(mails_due(crowd.visits))  # called only to wait for the mails
         return measured, _sum_of_steps(costs, crowd, payment)
 
-    free_rushes = [await rush(Payment.FREE, 1, seats) for seats in _SEATS_PER_PERSON]
-    used, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
-    http_factor, generator_factor = used.http_s / expected.http_s, used.generator_s / expected.generator_s
-    used, expected = await rush(Payment.DOOR, _EVENTS, _SEATS_PER_PERSON[1])
-    renderings = Cost(max(0.0, used.http_s - expected.http_s * http_factor) / _EVENTS)
+    free_rushes = [await rush(Payment.FREE, events=1, seats_per_person=seats) for seats in _SEATS_PER_PERSON]
+    measured_total, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
+    http_factor, generator_factor = (
+        measured_total.http_s / expected.http_s,
+        measured_total.generator_s / expected.generator_s,
+    )
+    measured_total, expected = await rush(Payment.DOOR, _EVENTS, _SEATS_PER_PERSON[1])
+    renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _EVENTS)
     scaled: dict[str, Any] = {
         field.name: replace(
             cost, http_s=cost.http_s * http_factor, generator_s=cost.generator_s * generator_factor
@@ -199,7 +202,7 @@ def _sum_of_steps(costs: Costs, crowd: Crowd, payment: Payment) -> Cost:
 
 
 async def _create_crowd(
-    platform: LocalPlatform, options: BrowserOptions, steps: _StepRecorder | None
+    platform: LocalPlatform, options: BrowserOptions, recorder: _StepRecorder | None
 ) -> Crowd:
     """Publish the events, and return the crowd that will visit them."""
     target, tag = Target.of(platform.url), secrets.token_hex(3)
@@ -211,7 +214,7 @@ async def _create_crowd(
         ]
     finally:
         await http.close()
-    return Crowd(options, events, [await resolve(target)], tag, steps)
+    return Crowd(options, events, [await resolve(target)], tag, recorder)
 
 
 async def _run(crowd: Crowd) -> None:
@@ -224,18 +227,20 @@ async def _run(crowd: Crowd) -> None:
 
 async def _measure_journey(platform: LocalPlatform, usage: Usage, options: BrowserOptions) -> _Journey:
     people = options.load.registrants
-    steps = _StepRecorder(usage, Meter(usage.processes, platform.spool, _TIMEOUT_S), people)
-    crowd = await _create_crowd(platform, options, steps)
+    recorder = _StepRecorder(usage, Meter(usage.processes, platform.spool, _TIMEOUT_S), people)
+    crowd = await _create_crowd(platform, options, recorder)
     await _run(crowd)
-    totals = {step: replace(cost, sent_bytes=crowd.traffic[step].bytes) for step, cost in steps.costs.items()}
+    totals = {
+        step: replace(cost, sent_bytes=crowd.traffic[step].bytes) for step, cost in recorder.costs.items()
+    }
     return _Journey(
         crowd.visits[0].event.rules.event,
         {step: total * (1 / people) for step, total in totals.items()},
         totals.get(Step.RELOAD, Cost()) * (1 / max(1, crowd.traffic[Step.RELOAD].requests)),
-        steps.mails_s / people,
+        recorder.mails_s / people,
     )
 
 
-def _excess(cost: Cost, over: Cost) -> Cost:
-    """Return `cost` minus `over`, clamped at zero because of measurement noise."""
-    return Cost(*(max(0.0, value) for value in astuple(cost + over * -1)))
+def _excess(cost: Cost, baseline: Cost) -> Cost:
+    """Return `cost` minus `baseline`, clamped at zero because of measurement noise."""
+    return Cost(*(max(0.0, value) for value in astuple(cost + baseline * -1)))

@@ -80,16 +80,16 @@ def recovery_in(directory: Path) -> Recovery:
         results = [result for result in read_results(directory / RESULTS_FILE) if not result.error]
     except (TypeError, KeyError) as error:
         raise ValueError(str(error)) from error
-    process, node = (
+    process_outages_s, node_outages_s = (
         [max(result.deciding_s, result.intake_s) for result in results if result.fault in faults]
         for faults in (_PROCESS_FAULTS, _NODE_FAULTS)
     )
-    published = Recovery()
+    defaults = Recovery()
     return Recovery(
-        max(process, default=published.process_s),
-        max(node, default=published.node_s),
-        bool(process),
-        bool(node),
+        max(process_outages_s, default=defaults.process_s),
+        max(node_outages_s, default=defaults.node_s),
+        bool(process_outages_s),
+        bool(node_outages_s),
     )
 
 

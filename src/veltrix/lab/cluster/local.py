@@ -228,16 +228,16 @@ class LocalCluster:
         while True:
             ready, reasons = self._ready(nodes)
             pending = [node for node in nodes if node.name not in ready]
-            waiting = ", ".join(node.name for node in pending)
+            pending_text = ", ".join(node.name for node in pending)
             if reason := next((reasons[node.name] for node in pending if node.name in reasons), ""):
-                waiting = f"{waiting}: {reason}"
-            on_progress(f"waiting for {waiting}" if pending else "ready", len(ready), len(nodes))
+                pending_text = f"{pending_text}: {reason}"
+            on_progress(f"waiting for {pending_text}" if pending else "ready", len(ready), len(nodes))
             if not pending:
                 return
-            ended = [node for node in pending if self.registry.find(node.name) is None]
-            if ended or time.monotonic() > deadline_s:
-                node = (ended or pending)[0]
-                failure = "ended" if ended else f"is not ready after {timeout_s:.0f} s"
+            exited = [node for node in pending if self.registry.find(node.name) is None]
+            if exited or time.monotonic() > deadline_s:
+                node = (exited or pending)[0]
+                failure = "ended" if exited else f"is not ready after {timeout_s:.0f} s"
                 if cause := reasons.get(node.name):
                     raise ClusterError(
                         f"{node.name} {failure}: {cause}", f"see {self.registry.log(node.name)}"
@@ -396,14 +396,14 @@ class LocalCluster:
         if not nodes:
             return
         self.resume(nodes)  # a paused process cannot handle signals
-        agents = {node.name: self.registry.find(node.name) for node in nodes}
+        main_processes = {node.name: self.registry.find(node.name) for node in nodes}
         is_standalone_postgres = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
         stop_signal = signal.SIGINT if is_standalone_postgres else signal.SIGTERM
-        stop_all([agent for agent in agents.values() if agent], stop_signal, STOP_S)
+        stop_all([process for process in main_processes.values() if process], stop_signal, STOP_S)
         for node in nodes:
             self.registry.forget(node.name)
             if node.kind is Kind.POSTGRES and (server := self.postmaster(node)):
-                stop_all([server], signal.SIGINT, STOP_S)  # the server has outlived its agent
+                stop_all([server], signal.SIGINT, STOP_S)  # the server has outlived its Patroni agent
 
     def down(self) -> None:
         """Stop everything and remove the test hosts. The data stays."""

@@ -172,8 +172,10 @@ class Monitoring:
             directory / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
             directory / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(directory / "boards")),
         }
-        for board in (deploy_directory() / DASHBOARDS).glob("*.json"):
-            contents[directory / "boards" / board.name] = board.read_text("utf-8").replace(RUNBOOKS, runbooks)
+        for dashboard in (deploy_directory() / DASHBOARDS).glob("*.json"):
+            contents[directory / "boards" / dashboard.name] = dashboard.read_text("utf-8").replace(
+                RUNBOOKS, runbooks
+            )
         for path, content in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(content, encoding="utf-8")
@@ -221,8 +223,8 @@ class Monitoring:
 
 def grafana_command(program: Path, directory: Path, port: int) -> tuple[list[str], dict[str, str]]:
     """Return Grafana's command and environment: provisioned, on the loopback only, without login."""
-    modern = program.name == "grafana"
-    command = [str(program), *(["server"] if modern else [])]
+    has_server_subcommand = program.name == "grafana"
+    command = [str(program), *(["server"] if has_server_subcommand else [])]
     homes = (Path("/usr/share/grafana"), program.resolve().parents[1])
     home = next((path for path in homes if (path / "public").is_dir()), None)
     if home is not None:

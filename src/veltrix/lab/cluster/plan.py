@@ -56,8 +56,8 @@ class Plan(Topology):
     def niceness(self, node: Node) -> int:
         """Return a node's CPU niceness.
 
-        Mail gets low priority, since people wait only for decisions. Quorum members get high priority, since
-        missed heartbeats stop everything.
+        The notification service gets low priority, because no request waits for it. Replicated Kafka and etcd
+        nodes get high priority, because missed heartbeats stop the whole cluster.
         """
         if node.kind is Kind.NOTIFICATION:
             return 10
@@ -121,10 +121,12 @@ def make_plan(
     nodes: list[Node] = []
     for kind in (*ENGINES, *SERVICES):
         count = nodes_per_engine if kind.is_engine else services or default_services
-        for number in range(1, (processing or count if kind is Kind.PROCESSING else count) + 1):
+        if kind is Kind.PROCESSING:
+            count = processing or count
+        for number in range(1, count + 1):
             host = test_hosts[(number - 1) % len(test_hosts)] if test_hosts else Host("", LOOPBACK)
-            shift = (number - 1) // len(test_hosts) if test_hosts else 0
-            ports = {name: port + 100 * shift for name, port in PORT_NAMES[kind].items()}
+            index_on_host = (number - 1) // len(test_hosts) if test_hosts else 0
+            ports = {name: port + 100 * index_on_host for name, port in PORT_NAMES[kind].items()}
             if profile is Profile.SMALL:
                 ports.pop("rest", None)  # one server needs no Patroni
             nodes.append(Node(f"{kind}-{number}", kind, number, host.name, host.address, ports))

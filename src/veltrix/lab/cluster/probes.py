@@ -21,7 +21,7 @@ TIMEOUT_S: Final = 1.0
 
 
 class ProbeResult(NamedTuple):
-    """A node's readiness and role. `leads` marks the leader; `why` explains a service that is not ready."""
+    """A node's readiness and role. `reason` explains why a Veltrix service is not ready."""
 
     ready: bool
     role: str = ""
@@ -29,7 +29,7 @@ class ProbeResult(NamedTuple):
     why: str = ""
 
 
-NO_RESPONSE: Final = ProbeResult(False)
+NO_RESPONSE: Final = ProbeResult(ready=False)
 
 
 def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
@@ -67,7 +67,7 @@ def _parse_readiness(body: Any) -> ProbeResult:
     problems = [
         f"{problem['problem']}; {problem['remedy']}"
         for problem in body.get("problems", [])
-        if problem["problem"] != EXPLAINED["started"][0]
+        if problem["problem"] != EXPLAINED["started"][0]  # a service that is still starting is normal
     ]
     role = f"not {', '.join(failed_checks)}" if failed_checks else ""
     return ProbeResult(body.get("status") == "ready", role, why=". ".join(problems))
@@ -107,8 +107,8 @@ def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
     if not metrics:
         return NO_RESPONSE
-    leads = b"etcd_server_is_leader 1" in metrics.splitlines()
-    return ProbeResult(True, "leader" if leads else "follower", leads)
+    is_leader = b"etcd_server_is_leader 1" in metrics.splitlines()
+    return ProbeResult(True, "leader" if is_leader else "follower", is_leader)
 
 
 def _patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
@@ -116,7 +116,7 @@ def _patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     if not isinstance(body, dict) or body.get("state") != "running":
         return NO_RESPONSE
     if body.get("role") in ("primary", "master"):
-        return ProbeResult(True, "primary", True)
+        return ProbeResult(ready=True, role="primary", leads=True)
     synchronous = bool(body.get("quorum_standby") or body.get("sync_standby"))
     is_streaming = body.get("replication_state") == "streaming"
     return ProbeResult(is_streaming, "synchronous standby" if synchronous else "standby")
@@ -132,16 +132,19 @@ def _postgres(launcher: Launcher, node: Node) -> ProbeResult:
 
 def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     """Probe the Kafka brokers. A broker is ready if the cluster's metadata lists it."""
-    partitions = _leaderships(launcher)
+    leader_counts = _leaderships(launcher)
     controller = controller_of(launcher, nodes)
     results = {}
     for node in nodes:
-        if node.number not in partitions:
+        if node.number not in leader_counts:
             results[node.name] = NO_RESPONSE
             continue
-        led = partitions[node.number]
+        led_partitions = leader_counts[node.number]
         role = ", ".join(
-            [*(["controller"] if node.number == controller else []), *([f"leads {led}"] if led else [])]
+            [
+                *(["controller"] if node.number == controller else []),
+                *([f"leads {led_partitions}"] if led_partitions else []),
+            ]
         )
         results[node.name] = ProbeResult(True, role, node.number == controller)
     return results
@@ -183,13 +186,14 @@ def _leaderships(launcher: Launcher) -> dict[int, int]:
 
 def controller_of(launcher: Launcher, nodes: Sequence[Node]) -> int | None:
     """Return the number of the active controller, from the latest election in these nodes' files."""
-    latest = (-1, -1)
+    latest_election = (-1, -1)
     for node in nodes:
         path = launcher.directory / node.name / "data" / "__cluster_metadata-0" / "quorum-state"
         with suppress(OSError, ValueError, KeyError):
             state = json.loads(path.read_text(encoding="utf-8"))
-            latest = max(latest, (int(state["leaderEpoch"]), int(state["leaderId"])))
-    return latest[1] if latest[1] >= 0 else None
+            latest_election = max(latest_election, (int(state["leaderEpoch"]), int(state["leaderId"])))
+    _, leader_id = latest_election
+    return leader_id if leader_id >= 0 else None
 
 
 def leader_of(launcher: Launcher, kind: Kind, alive: Callable[[Node], bool]) -> Node | None:

@@ -98,9 +98,9 @@ def _inspect(pid: int) -> _ProcessInfo | None:
     except OSError:
         return None
     fields = text.rpartition(")")[2].split()  # skip the command name, which may contain any character
-    if fields[0] in "ZX":
+    if fields[0] in "ZX":  # zombie or dead
         return None
-    return _ProcessInfo(int(fields[1]), fields[0], fields[19])
+    return _ProcessInfo(parent=int(fields[1]), state=fields[0], started=fields[19])
 
 
 def _inspect_with_ps(pid: int) -> _ProcessInfo | None:
@@ -110,7 +110,7 @@ def _inspect_with_ps(pid: int) -> _ProcessInfo | None:
     fields = result.stdout.split(maxsplit=2)
     if len(fields) < 3 or fields[1].startswith("Z"):
         return None
-    return _ProcessInfo(int(fields[0]), fields[1][0], fields[2].strip())
+    return _ProcessInfo(parent=int(fields[0]), state=fields[1][0], started=fields[2].strip())
 
 
 def find(pid: int) -> Process | None:

@@ -123,12 +123,12 @@ def _check_invitation(
     """
     if after.invitation is UNSET:
         return
-    users = state.accepted[after.invitation]
-    users.discard(after.id)
+    registration_ids = state.accepted[after.invitation]
+    registration_ids.discard(after.id)
     if after.status in ACTIVE or any(ticket.passed_on for ticket in after.seats):
-        if users:
-            yield f"invitation {after.invitation} is also used by {min(users)}"
-        users.add(after.id)
+        if registration_ids:
+            yield f"invitation {after.invitation} is also used by {min(registration_ids)}"
+        registration_ids.add(after.id)
     if not is_new:
         return
     if invitee is None or invitee.person != after.person:

@@ -30,16 +30,16 @@ class Arrival(NamedTuple):
 
 def out_of_order(arrivals: Iterable[Arrival]) -> Iterator[str]:
     """Report each command that was answered before another command was sent, yet comes later in the log."""
-    first: Arrival | None = None
+    earliest_answered: Arrival | None = None
     for arrival in sorted(arrivals, reverse=True):
-        if first is not None and first.known_ns < arrival.sent_ns:
-            lead_ms = (arrival.sent_ns - first.known_ns) / 1e6
+        if earliest_answered is not None and earliest_answered.known_ns < arrival.sent_ns:
+            lead_ms = (arrival.sent_ns - earliest_answered.known_ns) / 1e6
             yield (
-                f"{first.who} had the answer {lead_ms:.3f} ms before {arrival.who} asked, "
-                f"but arrival {first.offset} is behind {arrival.offset}"
+                f"{earliest_answered.who} had the answer {lead_ms:.3f} ms before {arrival.who} asked, "
+                f"but arrival {earliest_answered.offset} is behind {arrival.offset}"
             )
-        if first is None or arrival.known_ns < first.known_ns:
-            first = arrival
+        if earliest_answered is None or arrival.known_ns < earliest_answered.known_ns:
+            earliest_answered = arrival
 
 
 _SEATED: Final = frozenset({"confirmed", "held"})
@@ -159,11 +159,14 @@ def duplicate_registrations(history: History) -> Iterator[str]:
         if row.status != "refused":
             rows[_person(row.email)].append(row)
     for email in sorted(emails):
-        listed = rows.get(email, [])
-        if sum(row.id not in history.replacements for row in listed) > allowed[email]:
-            names = ", ".join(row.id for row in listed)
-            yield f"{email}: {len(listed)} registrations in the export, {allowed[email]} asked for: {names}"
-        active = [row for row in listed if row.status in _ACTIVE]
+        person_rows = rows.get(email, [])
+        if sum(row.id not in history.replacements for row in person_rows) > allowed[email]:
+            registration_ids = ", ".join(row.id for row in person_rows)
+            yield (
+                f"{email}: {len(person_rows)} registrations in the export, "
+                f"{allowed[email]} asked for: {registration_ids}"
+            )
+        active = [row for row in person_rows if row.status in _ACTIVE]
         if history.rules.one_per_email and len(active) > 1:
             yield f"{email}: {len(active)} active registrations where one is allowed"
 
@@ -287,35 +290,37 @@ def overtaken(history: History) -> Iterator[str]:
         cancel.answer is None for cancel in cancels
     )
     decided = [command.decided for command in history.commands.values()]
-    by_offset = [(first.answer.offset, first) for first in decided if first is not None and first.answer]
+    by_offset = [
+        (attempt.answer.offset, attempt) for attempt in decided if attempt is not None and attempt.answer
+    ]
     by_offset.sort(key=lambda pair: pair[0])
-    denied: dict[tuple[str, ...], tuple[int, Attempt]] = {}
+    worst_results: dict[tuple[str, ...], tuple[int, Attempt]] = {}
     final_status = {row.id: row.status for row in history.ledger or ()}
     first_waiting: dict[tuple[str, ...], Attempt] = {}
     for offset, attempt in by_offset:
-        answer, need = attempt.answer, tuple(sorted(attempt.categories))
+        answer, ticket_types = attempt.answer, tuple(sorted(attempt.categories))
         assert answer is not None
         if attempt.kind is Kind.CANCEL:
-            denied.clear()
+            worst_results.clear()
             continue
         if answer.refusal and answer.refusal not in _NO_ROOM:
             continue
         rank = 2 if answer.refusal else 0 if answer.status in _SEATED else 1
-        worst = denied.get(need)
-        if worst is not None and rank < worst[0] and not may_have_unobserved_cancellations:
+        worst_rank, worst_attempt = worst_results.get(ticket_types, (0, attempt))
+        if rank < worst_rank and not may_have_unobserved_cancellations:
             yield (
-                f"{_describe_answer(attempt)}, although {_describe_sender(worst[1])} with the "
-                f"same need was {_describe_answer(worst[1])}"
+                f"{_describe_answer(attempt)}, although {_describe_sender(worst_attempt)} with the "
+                f"same need was {_describe_answer(worst_attempt)}"
             )
-        if rank and (worst is None or rank > worst[0]):
-            denied[need] = (rank, attempt)
+        if rank > worst_rank:
+            worst_results[ticket_types] = (rank, attempt)
         status = final_status.get(answer.registration, "")
-        if need in first_waiting and (rank == 0 or status in _SEATED):
-            earlier = first_waiting[need].answer
+        if ticket_types in first_waiting and (rank == 0 or status in _SEATED):
+            earlier = first_waiting[ticket_types].answer
             assert earlier is not None
             yield f"offset {offset} has a seat, while offset {earlier.offset} with the same need waits"
         elif status == "waitlisted":
-            first_waiting.setdefault(need, attempt)
+            first_waiting.setdefault(ticket_types, attempt)
 
 
 def model_mismatches(history: History) -> Iterator[str]:

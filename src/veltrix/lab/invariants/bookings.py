@@ -26,7 +26,7 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
     unpaid.
     """
     events_by_booking: dict[str, dict[str, str]] = defaultdict(dict)
-    confirmed, given_up, cancelled_events = set[str](), set[str](), set[str]()
+    confirmed, cancelled_or_transferred, cancelled_events = set[str](), set[str](), set[str]()
     underpaid: dict[str, bool] = {}
     for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
@@ -38,14 +38,14 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if current.status is RegistrationStatus.CONFIRMED:
             confirmed.add(current.id)
         if current.status is RegistrationStatus.HELD and current.payment is not UNSET:
-            is_transfer = current.payment.method is PaymentMethod.TRANSFER
-            underpaid[current.id] = is_transfer and current.payment.paid_minor < current.total_minor()
+            is_bank_transfer = current.payment.method is PaymentMethod.TRANSFER
+            underpaid[current.id] = is_bank_transfer and current.payment.paid_minor < current.total_minor()
         if fact.kind in _GIVEN_UP:
-            given_up.add(current.id)
+            cancelled_or_transferred.add(current.id)
     for booking, events in events_by_booking.items():
         booked = {
             registration for registration, event in events.items() if event not in cancelled_events
-        } - given_up
+        } - cancelled_or_transferred
         missing = {
             registration_id for registration_id in booked - confirmed if not underpaid.get(registration_id)
         }

@@ -181,7 +181,7 @@ class CapacityModel:
         model.rules = self.rules
         before = model.registrations.get(registration.id)
         spec = model.event.spec
-        is_admitted = (
+        must_be_usable = (
             self.rules >= Fix.ONE_ADMISSION.since and fact.kind is not FactKind.REGISTRATION_RECEIVED
         )
         for violation in chain(
@@ -190,17 +190,17 @@ class CapacityModel:
             _check_turn(model, fact, before, registration),
             wrong_tickets(spec, fact, before, registration),
             wrong_slots(spec, fact, before, registration) if spec.programme else (),
-            unusable_tickets(spec, before, registration, self.now_ms) if is_admitted else (),
+            unusable_tickets(spec, before, registration, self.now_ms) if must_be_usable else (),
             model.codes.count(spec, before, registration),
         ):
             yield f"{where} ({fact.kind}) of {registration.id}: {violation}"
         yield from _apply(model, fact, before, registration, where)
 
     def left_waiting(self, event: str = "") -> Iterator[str]:
-        """Report parties that wait for free seats to which nobody earlier has a claim.
+        """Report waitlisted parties whose seats are free and not claimed by an earlier party.
 
-        There must be none at the end of a run, nor after a decision that freed seats, unless a later command
-        continues its promotions.
+        There must be none at the end of a run. There must also be none after a command has freed seats,
+        unless a later `ContinuePromotions` command promotes them.
         """
         for model in self.models.values() if not event else [self.models[event]]:
             waitlist = model.event.spec.waitlist
@@ -211,7 +211,7 @@ class CapacityModel:
             )
             if model.event.status is not EventStatus.OPEN and not promotes_after_close:
                 continue
-            if self.now_ms >= model.event.spec.ends_ms():  # it is over, and about to be marked so
+            if self.now_ms >= model.event.spec.ends_ms():  # the event has ended, but its status lags
                 continue
             for waiter in model.waiting.values():
                 if model.is_reserved(waiter.need):
@@ -228,6 +228,7 @@ class CapacityModel:
         if model is None:
             yield f"{count.event} was reported as of {count.offset}, before it existed"
             return
+        # Keys with a slash are time slots, which the counts do not include.
         pools = {key: (seats, model.taken[key]) for key, seats in model.capacity.items() if "/" not in key}
         waiting = sum(waiter.is_party for waiter in model.waiting.values())
         if (pools, waiting) != (dict(count.pools), count.waiting):
@@ -322,20 +323,22 @@ def _check_change(
         if before.status is not _WAITLISTED or after.status not in SEATED:
             yield f"from {before.status} to {after.status}: only waitlisted registrations are promoted"
     elif fact.kind is FactKind.REGISTRATION_CONFIRMED:
-        held = before.status is _HELD or before.hold_deadline_ms is not None
-        late = before.status is RegistrationStatus.EXPIRED and fact.reason == LATE_PAYMENT
-        if not (held or late) or after.status is not _CONFIRMED:
+        was_held = before.status is _HELD or before.hold_deadline_ms is not None
+        is_late_payment = before.status is RegistrationStatus.EXPIRED and fact.reason == LATE_PAYMENT
+        if not (was_held or is_late_payment) or after.status is not _CONFIRMED:
             yield f"from {before.status} to {after.status}: only a hold is confirmed"
     elif fact.kind in _AT_DOOR:
         yield from _check_door(fact, before, after)
     elif after.status is not before.status:
         transferred_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets()
-        must_confirm = (fact.reason, before.status, after.status) == (
+        must_verify_new_address = (fact.reason, before.status, after.status) == (
             ADDRESS_CORRECTED,
             _ENTERED,
             _UNVERIFIED,
         )
-        if not must_confirm and (not transferred_all or after.status is not RegistrationStatus.CANCELLED):
+        if not must_verify_new_address and (
+            not transferred_all or after.status is not RegistrationStatus.CANCELLED
+        ):
             yield f"from {before.status} to {after.status}"
     deadline_ms = min(before.hold_deadline_ms or 0, ends_ms)
     if fact.kind in (FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED) and now_ms < deadline_ms:
@@ -343,9 +346,9 @@ def _check_change(
 
 
 def _check_beginning(fact: Fact, after: Registration) -> Iterator[str]:
-    unpaid = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
-    first = after.status if unpaid else _INITIAL_STATUS.get(fact.kind)
-    if after.status is not first or after.version != 1:
+    is_unpaid_transfer = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
+    expected_status = after.status if is_unpaid_transfer else _INITIAL_STATUS.get(fact.kind)
+    if after.status is not expected_status or after.version != 1:
         yield f"it begins as {after.status}, version {after.version}"
 
 
@@ -362,11 +365,11 @@ def _check_approval(fact: Fact, before: Registration, after: Registration) -> It
 
 def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check the status of a draw entry after it is verified or drawn. `draws.py` checks the order."""
-    expected = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
+    expected_before = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
     expected_after = (
         RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _INITIAL_STATUS.get(fact.kind)
     )
-    if before.status is not expected or after.status is not expected_after:
+    if before.status is not expected_before or after.status is not expected_after:
         yield f"from {before.status} to {after.status}"
 
 
@@ -395,7 +398,7 @@ def _check_lists(model: _EventModel, fact: Fact, after: Registration) -> Iterato
         for visits in ticket.visits or ():
             check_in_list = model.event.spec.check_in_list(visits.list_key)
             if any(row.key == visits.list_key for row in model.event.spec.slot_rows):
-                continue  # once for each slot, and a used slot may have been swapped since
+                continue  # a ticket that moved to another time slot may be checked in again
             if check_in_list is not None and check_in_list.times and visits.times > check_in_list.times:
                 yield f"seat {ticket.number} came {visits.times} times to {check_in_list.key!r}"
 
@@ -410,18 +413,18 @@ def _check_turn(
             pool: seats - model.need(after).get(pool, 0) for pool, seats in model.need(before).items()
         }
         return
-    drawn_as = after.arrival if fact.reason == DRAWN else None
+    drawn_arrival = after.arrival if fact.reason == DRAWN else None
     if fact.kind is FactKind.REGISTRATION_WAITLISTED:
         wanted = model.need(after)
         if (
             model.fits(wanted)
             and not model.is_reserved(wanted)
-            and _overtaken(model, wanted, drawn_as) is None
+            and _overtaken(model, wanted, drawn_arrival) is None
         ):
             yield f"must wait for {wanted}, although that is free"
     if not need:
         return
-    if fact.kind is FactKind.REGISTRATION_RECEIVED:  # perhaps of an event that is overbooked
+    if fact.kind is FactKind.REGISTRATION_RECEIVED:  # a transfer is allowed even in an overbooked event
         if any(seats > model.transferred.get(pool, 0) for pool, seats in need.items()):
             yield f"receives {need}, and the giver gave {model.transferred}"
         return
@@ -432,7 +435,7 @@ def _check_turn(
     if model.is_reserved(need) and after.is_listed():
         return
     if fact.kind not in _PROMOTES:
-        overtaken = _overtaken(model, need, drawn_as)
+        overtaken = _overtaken(model, need, drawn_arrival)
         if overtaken is not None:
             yield f"a newcomer gets seats, while {overtaken} waits for them"
         return
@@ -448,15 +451,15 @@ def _check_turn(
             return
 
 
-def _overtaken(model: _EventModel, need: _Need, drawn_as: int | None) -> str | None:
+def _overtaken(model: _EventModel, need: _Need, drawn_arrival: int | None) -> str | None:
     """Return a waiting registration that has priority over a newcomer for these seats, if any.
 
-    An entry drawn with the arrival number `drawn_as` yields only to earlier parties that fit.
+    An entry drawn with the arrival number `drawn_arrival` yields only to earlier parties that fit.
     """
     strict = _is_strict(model)
     for other in model.waiting.values():
-        if drawn_as is not None:
-            if other.arrival < drawn_as and _overlap(other.need, need) and model.fits(other.need):
+        if drawn_arrival is not None:
+            if other.arrival < drawn_arrival and _overlap(other.need, need) and model.fits(other.need):
                 return other.registration
         elif model.rules < Since.WAITLIST_BY_POOL:
             if _overlap(other.need, need) if strict else model.fits(other.need):
@@ -489,7 +492,9 @@ def _apply(
             model.waiting.pop(ticket.number, None)
             if after.status in SEATED and ticket.active and ticket.addon.status is AddOnStatus.WAITING:
                 addon_need = model.need_of([ticket])
-                model.waiting[ticket.number] = _Waiter(after.id, ticket.addon.arrival, addon_need, False)
+                model.waiting[ticket.number] = _Waiter(
+                    after.id, ticket.addon.arrival, addon_need, is_party=False
+                )
         owner = model.ticket_owners.setdefault(ticket.number, after.id)
         if owner != after.id:
             yield f"{where}: seat {ticket.number} of {after.event} belongs to {owner} and to {after.id}"

@@ -99,8 +99,8 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
             change: people for change, people in course.holders.items() if change.day != day.key
         }
     course.holders[_change_of(numbered)] = {registration.id: registration.person for registration in active}
-    if fact.kind is FactKind.EVENT_DAY_MOVED:  # it may come back to an earlier start
-        course.reminded = {entry for entry in course.reminded if entry[0] != day.key}
+    if fact.kind is FactKind.EVENT_DAY_MOVED:  # a day moved back to a former time is reminded again
+        course.reminded = {(key, start) for key, start in course.reminded if key != day.key}
     elif day.refund is not None:
         buyers = {registration for registration, day_keys in course.bought.items() if day.key in day_keys}
         due = {registration for registration in buyers if _has_price(course.registrations[registration])}
@@ -139,10 +139,10 @@ def _wrong_reductions(
 ) -> Iterator[str]:
     """Check the price reductions for the days, skipping tickets whose type changed in the same fact."""
     ticket_types = {ticket.number: ticket.category for ticket in before.tickets()}
-    moved = {
+    retyped_tickets = {
         ticket.number for ticket in after.tickets() if ticket.category != ticket_types.get(ticket.number)
     }
-    prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in moved]
+    prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in retyped_tickets]
     paid_days = len(course.bought[after.id]) - len(_refunded_days(before))
     for key in day_keys:
         refund = course.refunds.get(key)
@@ -154,7 +154,7 @@ def _wrong_reductions(
         refund.reduced.add(after.id)
         prices = [price_minor * (paid_days - 1) // paid_days for price_minor in prices]
         paid_days -= 1
-    if prices != [ticket.price_minor for ticket in after.tickets() if ticket.number not in moved]:
+    if prices != [ticket.price_minor for ticket in after.tickets() if ticket.number not in retyped_tickets]:
         yield f"the tickets of {after.id} do not cost {prices} without {', '.join(day_keys)}"
 
 

@@ -55,7 +55,7 @@ def _hash(*parts: bytes) -> bytes:
 
 
 def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
-    """Return the `FixedList` of each closed draw, by event id."""
+    """Return the entry list of each closed draw, by event id."""
     latest: dict[str, dict[str, Registration]] = defaultdict(dict)
     entered_ms: dict[str, int] = {}
     lists: dict[str, FixedList] = {}
@@ -65,16 +65,21 @@ def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
             latest[fact.event][fact.registration.id] = fact.registration
             if fact.kind is FactKind.REGISTRATION_ENTERED:
                 entered_ms[fact.registration.id] = numbered.log_time_ms
-        elif fact.kind is FactKind.DRAW_CLOSED and fact.event_after and (terms := fact.event_after.spec.draw):
+        elif (
+            fact.kind is FactKind.DRAW_CLOSED
+            and fact.event_after
+            and (draw_settings := fact.event_after.spec.draw)
+        ):
             orders = latest[fact.event].values()
             entries = {
                 order.id: order
                 for order in orders
-                if order.status is RegistrationStatus.ENTERED and entered_ms[order.id] < terms.closes_ms
+                if order.status is RegistrationStatus.ENTERED
+                and entered_ms[order.id] < draw_settings.closes_ms
             }
             file, draw = _list_file(fact.event_after.spec, orders, entries), fact.event_after.draw
             if draw and draw.removals:  # the audit checks their sum
-                file = f"removed {','.join(str(draw.removals[way]) for way in Removal)}\n{file}"
+                file = f"removed {','.join(str(draw.removals[removal]) for removal in Removal)}\n{file}"
             lists[fact.event] = FixedList(file, entries)
     return lists
 
@@ -109,8 +114,8 @@ def check_places(
         if fact.kind is FactKind.DRAW_REVEALED and fact.event_after and (draw := fact.event_after.draw):
             uses_beacon = draw.round is not None and draw.given_up_ms is None
             signature = signature_of(_deciding_round(draw)) if uses_beacon else None
-            fixed = lists[fact.event]
-            ranking = expected_order(fixed.entries, fixed.file, draw.secret or "", signature)
+            entry_list = lists[fact.event]
+            ranking = expected_order(entry_list.entries, entry_list.file, draw.secret or "", signature)
             places |= {registration_id: place for place, registration_id in enumerate(ranking, start=1)}
         elif fact.reason == DRAWN and registration is not None and registration.entry:
             place, expected = registration.entry.place, places.get(registration.id)
@@ -124,12 +129,14 @@ def _deciding_round(draw: DrawProgress) -> int:
     It is the first round that is due at least 30 s after `round_fixed_ms`, and that is at least 11 rounds
     after the latest known round.
     """
-    by_clock = ((draw.round_fixed_ms or 0) + 29_999 - QUICKNET.genesis_ms) // QUICKNET.period_ms + 2
-    return max(by_clock, (draw.latest_round or 0) + 11)
+    first_round_after_delay = (
+        (draw.round_fixed_ms or 0) + 29_999 - QUICKNET.genesis_ms
+    ) // QUICKNET.period_ms + 2
+    return max(first_round_after_delay, (draw.latest_round or 0) + 11)
 
 
 def check_winners(
-    facts: Iterable[NumberedFact], fixed: FixedList, draw: DrawProgress, results: str
+    facts: Iterable[NumberedFact], entry_list: FixedList, draw: DrawProgress, results: str
 ) -> Iterator[str]:
     """Check that the winners match the published files, and get what they had requested at closing."""
     decided = {
@@ -137,26 +144,32 @@ def check_winners(
         for numbered in facts
         if numbered.fact.reason == DRAWN and (order := numbered.fact.registration)
     }
-    rows = {name: list(map(int, row.split(","))) for name, row in map(str.split, fixed.file.splitlines())}
-    published, seats = dict(map(str.split, results.splitlines())), rows["seats"]
-    for registration_id in expected_order(fixed.entries, fixed.file, draw.secret or "", draw.signature):
-        outcome, after = (
+    rows = {
+        name: list(map(int, row.split(","))) for name, row in map(str.split, entry_list.file.splitlines())
+    }
+    published, free_seats = dict(map(str.split, results.splitlines())), rows["seats"]
+    for registration_id in expected_order(
+        entry_list.entries, entry_list.file, draw.secret or "", draw.signature
+    ):
+        outcome, drawn_order = (
             published.get(_entry_hash(registration_id).hex(), "missing"),
             decided.get(registration_id),
         )
-        if "_by_organizer" in outcome and after is None:
+        if "_by_organizer" in outcome and drawn_order is None:
             continue
-        left = [
+        remaining_seats = [
             free - requested
-            for free, requested in zip(seats, rows[_entry_hash(registration_id).hex()], strict=True)
+            for free, requested in zip(free_seats, rows[_entry_hash(registration_id).hex()], strict=True)
         ]
-        expected, seats = ("won", left) if min(left) >= 0 else ("waitlisted", seats)
-        if outcome == "withdrawn_by_entrant" and after is None:  # the entry still uses its turn
+        expected, free_seats = (
+            ("won", remaining_seats) if min(remaining_seats) >= 0 else ("waitlisted", free_seats)
+        )
+        if outcome == "withdrawn_by_entrant" and drawn_order is None:  # its seats stay subtracted
             continue
-        actual = "skipped" if after is None else "won" if after.status in SEATED else "waitlisted"
+        actual = "skipped" if drawn_order is None else "won" if drawn_order.status in SEATED else "waitlisted"
         if not expected == actual == outcome:
             yield f"{registration_id} is {actual} and published as {outcome}, but the files give {expected}"
-        if after is not None and _request(after) != _request(fixed.entries[registration_id]):
+        if drawn_order is not None and _request(drawn_order) != _request(entry_list.entries[registration_id]):
             yield f"{registration_id} changed between closing and its result"
 
 
@@ -168,6 +181,7 @@ def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice
     """Check that every entrant who is not erased gets exactly one notice of their result."""
     sent: Counter[tuple[int, int, str]] = Counter()
     for notice in notices:
+        # Delayed notices are stored under the partition number `FOLLOW_UPS - partition`.
         partition = FOLLOW_UPS - notice.partition if notice.is_delayed_result else notice.partition
         sent[partition, notice.seq, notice.recipient] += 1
     erased = {

@@ -173,7 +173,7 @@ class PoolRow:
 class CommandAttempts:
     """All requests with the same key and body: one command.
 
-    `decided` is the first of them, in the order of sending, whose decision is known.
+    `decided_attempt` is the earliest sent request whose decision is known.
     """
 
     first: Attempt

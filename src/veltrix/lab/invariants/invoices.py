@@ -108,8 +108,8 @@ def _balance_minor(documents: Iterable[Invoice]) -> int:
 
 def _was_split(registration: Registration) -> bool:
     """Whether old rules may have divided an invoice between this registration and another one."""
-    old = [invoice for invoice in registration.invoices or () if invoice.order is UNSET]
-    return any(invoice.received or transferred_ticket_numbers(registration) for invoice in old)
+    legacy_invoices = [invoice for invoice in registration.invoices or () if invoice.order is UNSET]
+    return any(invoice.received or transferred_ticket_numbers(registration) for invoice in legacy_invoices)
 
 
 def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -123,20 +123,26 @@ def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             cancelled.add(fact.event)
         if fact.registration is not None and fact.registration.booking is not UNSET:
             bookings[fact.registration.booking][fact.registration.id] = fact.registration
-    for booking, dates in bookings.items():
-        if any(registration.account is not UNSET for registration in dates.values()):
+    for booking, registrations in bookings.items():
+        if any(registration.account is not UNSET for registration in registrations.values()):
             continue
-        if not any(other_lines(invoice, date) for date in dates.values() for invoice in date.invoices or ()):
+        if not any(
+            other_lines(invoice, registration)
+            for registration in registrations.values()
+            for invoice in registration.invoices or ()
+        ):
             continue
-        issued = [invoice for date in dates.values() for invoice in date.invoices or ()]
-        sum_minor = _balance_minor(issued)
-        costs = [
-            (0 if date.event in cancelled else date.total_minor(), _paid_minor(date))
-            for date in dates.values()
+        issued = [
+            invoice for registration in registrations.values() for invoice in registration.invoices or ()
         ]
-        least_minor, most_minor = sum(cost for cost, _ in costs), sum(max(pair) for pair in costs)
-        if not least_minor <= sum_minor <= most_minor:
-            yield f"{booking}: its invoices add up to {sum_minor}, and not to {least_minor} to {most_minor}"
+        invoiced_minor = _balance_minor(issued)
+        costs = [
+            (0 if registration.event in cancelled else registration.total_minor(), _paid_minor(registration))
+            for registration in registrations.values()
+        ]
+        min_minor, max_minor = sum(cost for cost, _ in costs), sum(max(pair) for pair in costs)
+        if not min_minor <= invoiced_minor <= max_minor:
+            yield f"{booking}: its invoices add up to {invoiced_minor}, and not to {min_minor} to {max_minor}"
 
 
 def _paid_minor(registration: Registration) -> int:
@@ -178,12 +184,12 @@ def _wrong_sum(registration: Registration) -> Iterator[str]:
     if any(ticket.passed_on for ticket in registration.seats):
         return  # transferred tickets stay on the invoice, but count in another registration
     ticket_numbers = {ticket.number for ticket in registration.seats}
-    sum_minor = sum(
+    invoiced_minor = sum(
         (-1 if invoice.cancels else 1) * line.price_minor * len(line.seats)
         for invoice in registration.invoices or ()
         for line in invoice.lines
         if line.seats[0] in ticket_numbers
     )
     total_minor, paid_minor = registration.total_minor(), _paid_minor(registration)
-    if not total_minor <= sum_minor <= max(total_minor, paid_minor):
-        yield f"its invoices add up to {sum_minor}; it costs {total_minor}, and {paid_minor} is paid"
+    if not total_minor <= invoiced_minor <= max(total_minor, paid_minor):
+        yield f"its invoices add up to {invoiced_minor}; it costs {total_minor}, and {paid_minor} is paid"

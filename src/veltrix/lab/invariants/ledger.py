@@ -26,7 +26,7 @@ _REPEATED: Final = (Outcome.DUPLICATE, Outcome.KEY_REUSED)
 
 @dataclass(frozen=True, slots=True)
 class PartitionRecords:
-    """All decisions and facts of a partition. `first` is the log offset of the first decision."""
+    """All decisions and facts of a partition. `first_offset` is the log offset of the first decision."""
 
     partition: int
     decisions: Sequence[Decision]
@@ -58,12 +58,12 @@ def check_decided_once(records: PartitionRecords) -> Iterator[str]:
 
     A repeat must be a duplicate if its fingerprint matches, and a reused key otherwise.
     """
-    first: dict[str, Decision] = {}
+    first_decisions: dict[str, Decision] = {}
     for decision in records.decisions:
         where = f"partition {records.partition} offset {decision.offset}"
         if not decision.command:
             continue
-        prior = first.setdefault(decision.command, decision)
+        prior = first_decisions.setdefault(decision.command, decision)
         if decision.outcome not in _REPEATED:
             if prior is not decision:
                 yield f"{where}: {decision.command} was decided at {prior.offset} already"
@@ -204,20 +204,22 @@ class LedgerMonitor:
     def published(self, partition: int, seq: int) -> Iterator[str]:
         """Check that a published fact is committed."""
         head = self.heads.get(partition)
-        offset, last = self.announced.get(partition, (-1, 0))
-        self.announced[partition] = offset, max(seq, last)
+        offset, last_seq = self.announced.get(partition, (-1, 0))
+        self.announced[partition] = offset, max(seq, last_seq)
         if head is None or seq >= head.next_seq:
-            known = 0 if head is None else head.next_seq - 1
-            yield f"partition {partition}: fact {seq} was published, {known} are committed"
+            committed_seq = 0 if head is None else head.next_seq - 1
+            yield f"partition {partition}: fact {seq} was published, {committed_seq} are committed"
 
     def replied(self, partition: int, offset: int) -> Iterator[str]:
         """Check that an answered command is committed."""
         head = self.heads.get(partition)
-        last, seq = self.announced.get(partition, (-1, 0))
-        self.announced[partition] = max(offset, last), seq
+        last_offset, seq = self.announced.get(partition, (-1, 0))
+        self.announced[partition] = max(offset, last_offset), seq
         if head is None or offset >= head.next_offset:
-            known = 0 if head is None else head.next_offset
-            yield f"partition {partition}: offset {offset} was answered, decided is what is below {known}"
+            end_offset = 0 if head is None else head.next_offset
+            yield (
+                f"partition {partition}: offset {offset} was answered, decided is what is below {end_offset}"
+            )
 
     def failed_over(self, heads: Iterable[Head], pools: Iterable[Pool]) -> Iterator[str]:
         """Check that a new primary has everything that was answered or published."""

@@ -60,11 +60,12 @@ class _Model:
     def must_wait_behind(self, need: Counter[str]) -> bool:
         """Return whether earlier parties have priority.
 
-        On a strict waitlist, a party has priority if it waits for one of these pools (with `where_short`, one
-        that has too few seats for it). Otherwise, any waiting party that fits has priority.
+        On a strict waitlist, a party has priority if it waits for one of these pools. The event's rules may
+        restrict this to pools that have too few seats for that party. On other waitlists, any waiting party
+        that fits has priority.
         """
-        for waiting_need, waiting in self.waiting_by_need.items():
-            if not waiting:
+        for waiting_need, party_count in self.waiting_by_need.items():
+            if not party_count:
                 continue
             if not self.rules.strict:
                 if all(self.free[pool] >= seats for pool, seats in waiting_need):
@@ -137,7 +138,7 @@ def differences_from_model(history: History) -> Iterator[str]:
         assert answer is not None
         if attempt.kind is Kind.CANCEL:
             if answer.refusal:
-                continue  # nothing was given back, so nothing is offered
+                continue  # a refused cancellation frees no seats
             model.leave(attempt.target)
             if model.promote() > limits.PROMOTIONS_PER_DECISION:
                 return
@@ -153,7 +154,7 @@ def differences_from_model(history: History) -> Iterator[str]:
         if not answer.refusal:
             model.admit(_Party(answer.registration, attempt.email, need, actual))
     if differed:
-        return  # what follows from a wrong decision is not counted again
+        return  # differences in the export would only repeat the errors above
     for row in history.ledger or ():
         party = model.parties.get(row.id)
         modelled = None if party is None else party.status

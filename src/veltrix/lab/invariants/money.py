@@ -77,19 +77,24 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
 
 
 def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
-    """Report unpaid charges left on cancelled events at the end of a run. Old rules are exempt."""
-    rules, cancelled = dict[int, int](), dict[str, EventSpec]()
+    """Report unpaid charges left on cancelled events at the end of a run.
+
+    Partitions whose business rules predate the accounting journal are exempt.
+    """
+    rules_versions, cancelled = dict[int, int](), dict[str, EventSpec]()
     registrations: dict[str, tuple[int, Registration]] = {}
     for numbered in facts:
         fact = numbered.fact
         if fact.rules_version:
-            rules[numbered.partition] = fact.rules_version
+            rules_versions[numbered.partition] = fact.rules_version
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
             cancelled[fact.event] = fact.event_after.spec
         if fact.registration is not None:
             registrations[fact.registration.id] = numbered.partition, fact.registration
     for partition, registration in registrations.values():
-        spec = cancelled.get(registration.event) if rules.get(partition, 1) >= Since.JOURNAL else None
+        spec = (
+            cancelled.get(registration.event) if rules_versions.get(partition, 1) >= Since.JOURNAL else None
+        )
         if spec is not None and (due_minor := account_of(spec, registration).due_minor()):
             yield f"{registration.id} is still charged {due_minor} for a cancelled event"
 
@@ -122,14 +127,15 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
         or (before is not None and before.is_test_mode)
     ):
         return ""
-    beyond, change_minor = BEYOND_ACCOUNT, _paid_minor(after) - _paid_minor(before)
-    entered_minor = sum(
-        entry.amount_minor * ((entry.from_pot in beyond) - (entry.to_pot in beyond)) for entry in fact.entries
+    external_pots, change_minor = BEYOND_ACCOUNT, _paid_minor(after) - _paid_minor(before)
+    journal_change_minor = sum(
+        entry.amount_minor * ((entry.from_pot in external_pots) - (entry.to_pot in external_pots))
+        for entry in fact.entries
     )
     return (
         ""
-        if entered_minor == change_minor
-        else f"it has {change_minor} more, and entries for {entered_minor}"
+        if journal_change_minor == change_minor
+        else f"it has {change_minor} more, and entries for {journal_change_minor}"
     )
 
 
@@ -144,7 +150,7 @@ def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registrat
     )
     refunds_minor = before.account.funds_minor(Pot.OWED, Pot.SENDING) if before.account else 0
     paid_minor = _paid_minor(before) - refunds_minor
-    if not 0 < paid_minor >= price_minor * _NEARLY_PAID_SHARE:
+    if paid_minor <= 0 or paid_minor < price_minor * _NEARLY_PAID_SHARE:
         return ""
     return f"the seat is lost, although {paid_minor} of {price_minor} is paid"
 

@@ -68,27 +68,27 @@ def wrong_notice_counts(
         known.add(position)
         counts = counts_by_fact.get(position, Counter())
         yield from (
-            f"fact {position[0]}-{position[1]}: {count} notices to one recipient"
+            f"fact {fact.partition}-{fact.seq}: {count} notices to one recipient"
             for count in counts.values()
             if count > 1
         )
         if position in delayed and not delays_payment_request(fact.fact):
-            yield f"fact {position[0]}-{position[1]}: its notice was delayed, but asks for no online payment"
+            yield f"fact {fact.partition}-{fact.seq}: its notice was delayed, but asks for no online payment"
         if fan_out(fact.fact) is not None:
-            continue  # the recipients depend on when each page of the fan-out was read
+            continue  # sent to everybody in the event, so the recipients depend on timing
         expected = _recipient_count(fact.fact, holders) * channels
         if expected != counts.total():
-            where = f"fact {position[0]}-{position[1]} ({fact.fact.kind})"
+            where = f"fact {fact.partition}-{fact.seq} ({fact.fact.kind})"
             yield f"{where}: {counts.total()} notices for {expected} recipients"
-    for position in counts_by_fact.keys() - known:
-        yield f"a notice of fact {position[0]}-{position[1]}, which does not exist"
+    for partition, seq in counts_by_fact.keys() - known:
+        yield f"a notice of fact {partition}-{seq}, which does not exist"
 
 
 def _recipient_count(fact: Fact, holders: Mapping[tuple[str, str], str]) -> int:
     """Count the current and previous holders to notify. `holders` is keyed by registration and order."""
-    present = [addressee.recipient for addressee in addressees(fact)]
-    previous = {holders[buyer.registration, buyer.order] for _, buyer in buyer_notices(fact)}
-    return len(present) + len(previous.difference(present))
+    current_recipients = [addressee.recipient for addressee in addressees(fact)]
+    previous_holders = {holders[buyer.registration, buyer.order] for _, buyer in buyer_notices(fact)}
+    return len(current_recipients) + len(previous_holders.difference(current_recipients))
 
 
 def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
@@ -118,8 +118,11 @@ def stale_results(
         reported_fences[result.notice].add(result.fence)
     for notice, fences in reported_fences.items():
         if after[notice] != before[notice] and before[notice] not in fences:
-            late = max(fences)
-            yield f"notice {notice}: a result of claim {late} was recorded, and {before[notice]} is in force"
+            stale_fence = max(fences)
+            yield (
+                f"notice {notice}: a result of claim {stale_fence} was recorded, "
+                f"and {before[notice]} is in force"
+            )
 
 
 def early_claims(
@@ -157,15 +160,15 @@ def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) 
 
 
 def lost_mails(
-    states: Iterable[NoticeState], refused: Container[str], returned: Container[str]
+    states: Iterable[NoticeState], refused: Container[str], bounced: Container[str]
 ) -> Iterator[str]:
     """Report bounced mails that are shown as accepted, and deliverable mails that were given up.
 
-    `refused` and `returned` are the ids of the notices that a recipient rejected or bounced.
+    `refused` and `bounced` are the ids of the notices that a recipient rejected or bounced.
     """
     for state in states:
         notice, is_undelivered = state.notice.id, state.status is NoticeStatus.REFUSED
-        if notice in returned and state.status is NoticeStatus.ACCEPTED:
+        if notice in bounced and state.status is NoticeStatus.ACCEPTED:
             yield f"notice {notice} came back, and is shown as accepted"
-        elif is_undelivered and notice not in refused and notice not in returned:
+        elif is_undelivered and notice not in refused and notice not in bounced:
             yield f"notice {notice} was given up for a fault of the account: {state.detail}"

@@ -38,7 +38,7 @@ _NEARLY_PAID_SHARE: Final = 0.9
 
 @dataclass(frozen=True, slots=True)
 class PaymentAtProvider:
-    """A completed payment in the provider's records. `failed` means that a refund of it has failed."""
+    """A completed payment in the provider's records."""
 
     payment: str
     paid_minor: int
@@ -86,7 +86,11 @@ def _was_rebooked(registration: Registration) -> bool:
 def provider_money(registration: Registration) -> dict[str, int]:
     """Return the amount that a registration holds of each online payment."""
     account = _account(registration)
-    online = {paid.id: paid.reference for paid in account.payments if paid.source is MoneySource.PROVIDER}
+    online = {
+        payment.id: payment.reference
+        for payment in account.payments
+        if payment.source is MoneySource.PROVIDER
+    }
     amounts = Counter[str]()
     for funds in account.funds:
         if funds.payment in online:
@@ -116,13 +120,13 @@ def check_online(
     """
     all_registrations = list(registrations)
     at_provider: dict[str, int] = defaultdict(int)
-    failed = set()
+    failed_refunds = set()
     for record in payments:
         if record.refunded_minor > record.paid_minor:
             yield f"{record.refunded_minor} of {record.payment} went back, and {record.paid_minor} was paid"
         at_provider[record.payment] += record.paid_minor - record.refunded_minor
         if record.failed:
-            failed.add(record.payment)
+            failed_refunds.add(record.payment)
     owners: dict[str, list[tuple[Registration, int]]] = defaultdict(list)
     for registration in all_registrations:
         for reference, amount_minor in provider_money(registration).items():
@@ -130,16 +134,18 @@ def check_online(
     for payment in sorted(at_provider.keys() | owners.keys()):
         if payment in excused:
             continue
-        kept_minor, shares = at_provider[payment], owners[payment]
-        owned_minor = sum(amount_minor for _, amount_minor in shares)
-        if kept_minor > owned_minor:
-            yield f"{kept_minor - owned_minor} of {payment} is neither for a ticket nor returned"
-        elif kept_minor < owned_minor:
-            yield f"{owned_minor - kept_minor} of {payment} counts for a ticket, and was not paid"
-        for registration, amount_minor in shares if payment not in failed else ():
+        provider_minor, shares = at_provider[payment], owners[payment]
+        accounted_minor = sum(amount_minor for _, amount_minor in shares)
+        if provider_minor > accounted_minor:
+            yield f"{provider_minor - accounted_minor} of {payment} is neither for a ticket nor returned"
+        elif provider_minor < accounted_minor:
+            yield f"{accounted_minor - provider_minor} of {payment} counts for a ticket, and was not paid"
+        for registration, amount_minor in shares if payment not in failed_refunds else ():
             status = registration.status
-            is_stranded = _was_rebooked(registration) and registration.event in cancelled_events
-            if amount_minor > 0 and status not in _KEEPS_MONEY and not is_stranded:
+            is_rebooked_to_cancelled_event = (
+                _was_rebooked(registration) and registration.event in cancelled_events
+            )
+            if amount_minor > 0 and status not in _KEEPS_MONEY and not is_rebooked_to_cancelled_event:
                 yield f"{amount_minor} of {payment} was paid for {registration.id}, which is {status}"
             if amount_minor > 0 and (registration.id, payment) in late:
                 yield f"{amount_minor} of {payment} came when {registration.id} had no tickets, and is kept"
@@ -156,26 +162,28 @@ def _withheld_refund_minor(registration: Registration) -> int:
     The money of transferred tickets has moved with them. With several payers, only online money counts: the
     organizer refunds an offline payer, and not from another payer's card payment.
     """
-    undecided = all(ticket.kept_minor is ticket.promised_minor is UNSET for ticket in registration.seats)
-    if registration.payment is UNSET or undecided:
+    has_no_refund_decision = all(
+        ticket.kept_minor is ticket.promised_minor is UNSET for ticket in registration.seats
+    )
+    if registration.payment is UNSET or has_no_refund_decision:
         return 0
-    owed_minor = 0
+    retainable_minor = 0
     for ticket in registration.seats:
-        owed_minor += (ticket.downgrade_fee_minor or 0) + (ticket.downgrade_minor or 0)
+        retainable_minor += (ticket.downgrade_fee_minor or 0) + (ticket.downgrade_minor or 0)
         if ticket.passed_on is not True:
             max_retained_minor = ticket.price_minor - (ticket.promised_minor or 0)
-            owed_minor += max_retained_minor if ticket.kept_minor is UNSET else ticket.kept_minor
+            retainable_minor += max_retained_minor if ticket.kept_minor is UNSET else ticket.kept_minor
     paid_minor = registration.payment.paid_minor - _owed_by_organizer(registration)
     if len({payment.payer for payment in _account(registration).payments}) > 1:
         paid_minor = sum(provider_money(registration).values())
-    return max(0, paid_minor - owed_minor)
+    return max(0, paid_minor - retainable_minor)
 
 
 def _owed_by_organizer(registration: Registration) -> int:
     """Return the refunds that the organizer must send manually, because the money was not paid online."""
     if (account := registration.account) is UNSET:
         return 0
-    offline = {paid.id for paid in account.payments if paid.source is not MoneySource.PROVIDER}
+    offline = {payment.id for payment in account.payments if payment.source is not MoneySource.PROVIDER}
     owed = (funds for funds in account.funds if funds.pot in (Pot.OWED, Pot.SENDING))
     return sum(funds.amount_minor for funds in owed if funds.payment in offline)
 
@@ -212,14 +220,14 @@ def _unpaid(
             for ticket in registration.seats
             if ticket.has_place and ticket.held_until_ms is None and ticket.arranged is UNSET
         )
-        paid_minor, owner = payment.paid_minor, registration.id
+        paid_minor, ancestor_id = payment.paid_minor, registration.id
         must_be_paid = payment.method is PaymentMethod.ONLINE
-        while owner:
-            must_be_paid = must_be_paid and owner not in confirmed_by_organizer
-            account = _account(by_id[owner])
+        while ancestor_id:
+            must_be_paid = must_be_paid and ancestor_id not in confirmed_by_organizer
+            account = _account(by_id[ancestor_id])
             paid_minor += sum(
                 refund.amount_minor for refund in account.refunds if refund.status is RefundStatus.SENT
             )
-            owner = account.origin or transfer_sources.get(owner, "")
+            ancestor_id = account.origin or transfer_sources.get(ancestor_id, "")
         if must_be_paid and paid_minor < price_minor * _NEARLY_PAID_SHARE:
             yield f"{registration.id} has tickets for {price_minor}, and paid {payment.paid_minor}"

@@ -3,7 +3,7 @@
 1. No seat ever has two tickets.
 2. Exactly the held and confirmed tickets of a price area (pool) occupy its seats, and the database agrees.
 3. A ticket's seat changes only as a command requests.
-4. Requested seats (wishes) are granted if all are free. Otherwise an order's seats are adjacent if possible.
+4. Requested seats are granted if all are free. Otherwise an order's seats are adjacent if possible.
 
 In stored fields, `spot` is a seat, `seats` are tickets and `category` is a ticket type. Only the seating plan
 parser is shared with the production code.
@@ -79,17 +79,19 @@ class ReservedSeatLaws:
         for seat in old_seats.values():
             self._ticket_by_seat.pop(seat, None)
         for ticket in tickets:
-            old = old_seats.get(ticket.number, "")
-            if self._pool_by_seat.get(old) == self._pool_by_type.get(
+            old_seat = old_seats.get(ticket.number, "")
+            if self._pool_by_seat.get(old_seat) == self._pool_by_type.get(
                 ticket.category
-            ) and ticket.spot != requested.get(ticket.number, old):
-                yield f"ticket {ticket.number} went from {old} to {ticket.spot} unasked"
+            ) and ticket.spot != requested.get(ticket.number, old_seat):
+                yield f"ticket {ticket.number} went from {old_seat} to {ticket.spot} unasked"
             if self._ticket_by_seat.setdefault(str(ticket.spot), ticket) is not ticket:
                 yield f"spot {ticket.spot} has two tickets"
 
-    def _check_choice(self, order: Registration, wishes: list[object]) -> Iterator[str]:
+    def _check_choice(self, order: Registration, requested_seats: list[object]) -> Iterator[str]:
         """Check rule 4 for an order that has just got its seats."""
-        wish_of = {ticket.number: wish for ticket, wish in zip(order.seats, wishes, strict=False) if wish}
+        requested_by_ticket = {
+            ticket.number: seat for ticket, seat in zip(order.seats, requested_seats, strict=False) if seat
+        }
         for pool in self._hall.capacities:
             party = [
                 ticket for ticket in self._tickets(order) if self._pool_by_type.get(ticket.category) == pool
@@ -97,9 +99,13 @@ class ReservedSeatLaws:
             free = {
                 seat for seat in self._pool_by_seat if self._pool_by_seat[seat] == pool
             } - self._ticket_by_seat.keys()
-            wished = [wish_of[ticket.number] for ticket in party if ticket.number in wish_of]
-            if wished and len(free.intersection(wished)) == len(wished):
-                if any(ticket.spot != wish_of.get(ticket.number, ticket.spot) for ticket in party):
+            requested_in_pool = [
+                requested_by_ticket[ticket.number] for ticket in party if ticket.number in requested_by_ticket
+            ]
+            if requested_in_pool and len(free.intersection(requested_in_pool)) == len(requested_in_pool):
+                if any(
+                    ticket.spot != requested_by_ticket.get(ticket.number, ticket.spot) for ticket in party
+                ):
                     yield f"{order.id} did not get its free wishes"
             elif self._longest_run([ticket.spot for ticket in party]) < len(party) <= self._longest_run(free):
                 yield f"{order.id} sits apart without need"

@@ -35,9 +35,12 @@ def reused_invoice_numbers(facts: Iterable[NumberedFact]) -> Iterator[str]:
         registration = numbered.fact.registration
         for invoice in (registration.invoices or ()) if registration is not None else ():
             assert registration is not None
-            first = documents.setdefault(invoice.name, (registration.id, invoice))
-            if first != (registration.id, invoice):
-                yield f"the invoice number {invoice.name} names documents of {first[0]} and {registration.id}"
+            first_use = documents.setdefault(invoice.name, (registration.id, invoice))
+            if first_use != (registration.id, invoice):
+                yield (
+                    f"the invoice number {invoice.name} names documents "
+                    f"of {first_use[0]} and {registration.id}"
+                )
 
 
 def doubled_bank_refunds(refunds: Iterable[BankRefund], refundable_minor: int) -> Iterator[str]:
@@ -59,17 +62,22 @@ def unaccounted_money(
         differences[payment.payment] += payment.paid_minor - payment.refunded_minor
     for registration in registrations:
         differences.subtract(provider_money(registration))
-    return {payment: minor for payment, minor in differences.items() if minor}
+    return {
+        payment: difference_minor for payment, difference_minor in differences.items() if difference_minor
+    }
 
 
 def concealed_money(differences: Mapping[str, int], listed: Iterable[Mapping[str, Any]]) -> Iterator[str]:
     """Check that every difference is in the organizer's list of unaccounted payments."""
-    sums = Counter[str]()
+    listed_minor = Counter[str]()
     for item in listed:
-        sums[item["payment"]] += _SIGNS.get(item["kind"], 0) * item["amount_minor"]
-    for payment in sorted(differences.keys() | sums.keys()):
-        if (minor := differences.get(payment, 0)) != sums[payment]:
-            yield f"the provider has {minor:+} of {payment} beyond the journal; {sums[payment]:+} is listed"
+        listed_minor[item["payment"]] += _SIGNS.get(item["kind"], 0) * item["amount_minor"]
+    for payment in sorted(differences.keys() | listed_minor.keys()):
+        if (difference_minor := differences.get(payment, 0)) != listed_minor[payment]:
+            yield (
+                f"the provider has {difference_minor:+} of {payment} beyond the journal; "
+                f"{listed_minor[payment]:+} is listed"
+            )
 
 
 def wrong_verdict(unaccounted: Iterable[str], named: Container[str], *, passed: bool) -> Iterator[str]:

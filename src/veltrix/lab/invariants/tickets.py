@@ -81,10 +81,10 @@ def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
 def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:
     if not spec.codes_by_category or after.visit:  # pass holders gave the code at purchase
         return
-    locked = {key for code in spec.access_codes if code.locks for key in code.categories}
-    locked.update(ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code)
+    types_needing_code = {key for code in spec.access_codes if code.locks for key in code.categories}
+    types_needing_code.update(ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code)
     for ticket in after.seats:
-        if ticket.active and ticket.category in locked and ticket.code is UNSET:
+        if ticket.active and ticket.category in types_needing_code and ticket.code is UNSET:
             yield f"seat {ticket.number} is in category {ticket.category}, without a code for it"
 
 

@@ -31,6 +31,7 @@ class BankTransfer:
 def unfinished_jobs(jobs: Mapping[str, Job]) -> Iterator[str]:
     """Check that every job has completed all its items, unless a business rule refused it."""
     for job_id, job in jobs.items():
+        # HTTP statuses from 429 upwards mean overload or a server error, not a refusal.
         is_refused = job.status is JobStatus.FAILED and Problem(job.problem).status < 429
         if job.status is not JobStatus.DONE and not is_refused:
             yield f"the job {job_id} ({job.kind}) is {job.status}: {job.problem or 'no problem'}"

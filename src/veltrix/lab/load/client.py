@@ -200,7 +200,7 @@ class Response:
 class HttpClient:
     """A sequential client for setup, export and polling, as opposed to the load itself.
 
-    After a 503 or no response, it retries for up to `patience_s`, rotating through `target` and `also`.
+    After a 503 or no response, it retries for up to `patience_s`, rotating through all targets.
     Requests must therefore be idempotent: GET, or with an Idempotency-Key.
     """
 

@@ -79,7 +79,7 @@ async def execute(
 ) -> LoadReport:
     """Run the load test on the current event loop. Raises `ClientError` if it cannot start.
 
-    Runs that share the barrier `together` neither prepare nor check while one of them is being measured.
+    Runs that share a `barrier` neither prepare nor check while one of them is being measured.
     """
     progress = progress or NoProgress()
     target = Target.of(options.url)
@@ -160,7 +160,7 @@ async def _run(
     load_event: LoadEvent,
     tag: str,
     progress: ProgressListener,
-    together: asyncio.Barrier,
+    barrier: asyncio.Barrier,
 ) -> _Run:
     """Prepare the requests and open the connections, then run the timed phase."""
     people, schedule = options.registrants, None
@@ -185,9 +185,9 @@ async def _run(
         run.reduced = f"{wanted:,}, {opened.stopped_by or OPEN_FILE_LIMIT}"
     run.connections = len(opened.connections)
     try:
-        await together.wait()
+        await barrier.wait()
         await _run_timed_phase(options, run, opened, spares, schedule, progress)
-        await together.wait()
+        await barrier.wait()
     finally:
         close_connections(opened)
     return run
@@ -244,7 +244,7 @@ async def _read_back(
     progress: ProgressListener,
 ) -> tuple[tuple[Row, ...] | None, tuple[PoolRow, ...] | None]:
     """Fetch missing decisions, then read the ledger and the matching pools."""
-    progress.phase("checking", 3)
+    progress.phase("checking", total=3)
     await _fetch_pending_decisions(options, http.target, scripts)
     progress.reached(1)
     if options.api_key is None:

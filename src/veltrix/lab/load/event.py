@@ -116,10 +116,10 @@ async def read_settled_pools(
     http: HttpClient, event: str, attempts: Iterable[Attempt]
 ) -> tuple[PoolRow, ...] | None:
     """Return the pools' counters once they include all these attempts, or None on timeout."""
-    last = max((attempt.answer.offset for attempt in attempts if attempt.answer), default=-1)
+    last_offset = max((attempt.answer.offset for attempt in attempts if attempt.answer), default=-1)
     for _ in range(_SETTLE_TRIES):
-        pools, as_of = await read_pools(http, event)
-        if as_of < 0 or as_of >= last:
+        pools, counted_offset = await read_pools(http, event)
+        if counted_offset < 0 or counted_offset >= last_offset:
             return pools
         await asyncio.sleep(_SETTLE_PAUSE_S)
     return None

@@ -53,27 +53,29 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
             continue
         if answer.refusal:
             continue
-        least = most = 1
+        minimum = maximum = 1
         if command.first.kind is not Kind.CANCEL and answer.status == "waitlisted":
             final_status = status.get(answer.registration)
-            least += final_status in ("confirmed", "held")
-            most += final_status != "waitlisted"
-        expected[person_of(command.first.email)] = ExpectedMails(before.least + least, before.most + most)
+            minimum += final_status in ("confirmed", "held")
+            maximum += final_status != "waitlisted"
+        expected[person_of(command.first.email)] = ExpectedMails(
+            before.least + minimum, before.most + maximum
+        )
     return expected
 
 
 async def wait_for_notices(
-    http: HttpClient, least: int, progress: ProgressListener, timeout_s: float
+    http: HttpClient, minimum: int, progress: ProgressListener, timeout_s: float
 ) -> dict[str, int]:
-    """Wait until `least` notices are sent and none is open. Return the number in each status."""
-    progress.phase("telling", least)
+    """Wait until `minimum` notices are sent and none is open. Return the number in each status."""
+    progress.phase("telling", minimum)
     deadline_s = time.monotonic() + timeout_s
     stable_polls, previously_accepted = 0, -1
     while True:
         counts = await notice_counts(http)
         accepted = counts.get("accepted", 0)
-        progress.reached(min(accepted, least))
-        is_idle = accepted >= least and not any(counts.get(status) for status in _OPEN)
+        progress.reached(min(accepted, minimum))
+        is_idle = accepted >= minimum and not any(counts.get(status) for status in _OPEN)
         stable_polls = stable_polls + 1 if is_idle and accepted == previously_accepted else 0
         previously_accepted = accepted
         if stable_polls == _SETTLED_POLLS or time.monotonic() > deadline_s:
@@ -101,7 +103,7 @@ class SpooledMail:
 
     @classmethod
     def read(cls, *spools: Path, known: dict[str, str] | None = None) -> SpooledMail:
-        """Read the spools. `known` caches the addresses of files that were read before."""
+        """Read the spools. `address_cache` holds the addresses of files that were read before."""
         known = {} if known is None else known
         last_unix_s = 0.0
         for path in (path for spool in spools for path in spool.glob("*.eml")):
@@ -123,17 +125,17 @@ async def wait_for_mails(
     people = {person_of(attempt.email) for attempt in history.attempts}
     expected_by_address = expected_mails(history)
     progress.phase("telling", len(expected_by_address))
-    known: dict[str, str] = {}
+    address_cache: dict[str, str] = {}
     deadline_s = time.monotonic() + timeout_s
     while True:
-        spooled = SpooledMail.read(*spools, known=known).of(people)
+        spooled = SpooledMail.read(*spools, known=address_cache).of(people)
         notified = sum(
             spooled.by_address[email] >= expected.least for email, expected in expected_by_address.items()
         )
         progress.reached(notified)
         if notified == len(expected_by_address) or time.monotonic() > deadline_s:
             await asyncio.sleep(_POLL_S)  # give surplus mails time to arrive
-            return list(wrong_mail_counts(history, SpooledMail.read(*spools, known=known).of(people)))
+            return list(wrong_mail_counts(history, SpooledMail.read(*spools, known=address_cache).of(people)))
         await asyncio.sleep(_POLL_S)
 
 

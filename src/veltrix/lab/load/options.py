@@ -124,5 +124,5 @@ class LoadOptions:
 
     @property
     def open_loop(self) -> bool:
-        """Whether people come by a schedule, regardless of the answers."""
+        """Whether requests are sent on a schedule, without waiting for earlier responses."""
         return self.rate_per_s is not None

@@ -79,7 +79,7 @@ _NAMES: Final[dict[str, tuple[str, str]]] = {
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """A made-up person. `email` is unique in a run; `party` names the others in the party."""
+    """A made-up person, with the names of their companions. `email` is unique in a run."""
 
     name: str
     email: str
@@ -89,7 +89,7 @@ class Person:
 
 def _pairs(names: str) -> tuple[tuple[str, str], ...]:
     pairs = (name.partition("/") for name in names.split())
-    return tuple((spelled, latin or spelled.lower()) for spelled, _, latin in pairs)
+    return tuple((native, latin or native.lower()) for native, _, latin in pairs)
 
 
 _PARSED: Final = [(locale, _pairs(given), _pairs(family)) for locale, (given, family) in _NAMES.items()]
@@ -163,7 +163,7 @@ class Request:
 
 @dataclass(slots=True)
 class Script:
-    """One person's requests. `twin` duplicates the first step concurrently on a second connection."""
+    """One person's requests. `duplicate` repeats the first step concurrently on a second connection."""
 
     steps: list[Request]
     twin: Request | None = None
@@ -226,7 +226,9 @@ class Planner:
         later_steps: list[Request] = []
         if cancel_roll < mix.cancels:
             later_steps.append(
-                Request(number, Kind.CANCEL, self._key(), person.email, person.name, ticket_types, b"")
+                Request(
+                    number, Kind.CANCEL, self._key(), person.email, person.name, ticket_types, payload=b""
+                )
             )
         if again_roll < mix.again and self._load_event.rules.one_per_email:
             second_registration = self._register(number, Kind.AGAIN, self._key(), person, ticket_types)

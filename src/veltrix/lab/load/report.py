@@ -88,12 +88,12 @@ class Figures:
 
     @property
     def rate_per_s(self) -> float:
-        """Return the answered requests a second, over the whole run."""
+        """The number of responses per second, over the whole run."""
         return self.total.latency.count / self.elapsed_s if self.total.latency and self.elapsed_s else 0.0
 
     @property
     def registering_rate_per_s(self) -> float:
-        """Return the answered first registrations a second, until the last of them."""
+        """The number of responses to initial registration requests per second, during `registering_s`."""
         return self.registered / self.registering_s if self.registering_s else 0.0
 
 
@@ -137,14 +137,14 @@ def _span_s(first_ns: int, attempts: Iterable[Attempt]) -> float:
 
 def _lateness(attempts: tuple[Attempt, ...], late_ms: float) -> Lateness | None:
     first_attempts = [attempt for attempt in attempts if not attempt.tried]  # retries are not scheduled
-    behind_ns = [
+    delays_ns = [
         attempt.sent_ns - attempt.intended_ns for attempt in first_attempts if attempt.intended_ns is not None
     ]
-    delays = Latency.of_ns(behind_ns)
+    delays = Latency.of_ns(delays_ns)
     if delays is None:
         return None
-    late = sum(1 for delay_ns in behind_ns if delay_ns > late_ms * 1e6)
-    return Lateness(late, len(behind_ns), late_ms, delays)
+    late = sum(1 for delay_ns in delays_ns if delay_ns > late_ms * 1e6)
+    return Lateness(late, len(delays_ns), late_ms, delays)
 
 
 EXIT_PASS: Final = 0

@@ -2,7 +2,7 @@
 
 Each simulated person has a `Script` of requests. For speed, the runner uses callbacks instead of a task per
 person, and parses a response during the run only if the next step needs it. A 202 means that the server's
-decision is pending; the request is then "followed" by polling the response's location.
+decision is pending; the runner then polls the response's location.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from veltrix.lab.load.plan import Request, Script, cancel_bytes
 
 _SLICE: Final = 200  # requests to write before yielding to the event loop
 _SWEEP_S: Final = 0.1
-_TICK_MIN_S: Final = 0.001  # a loop's timer has 1 ms; a shorter one would spin and take the server's CPU
+_TICK_MIN_S: Final = 0.001  # the event loop's timer resolution; a shorter delay would busy-wait
 _REOPEN_PAUSE_S: Final = 0.05
 _REOPEN_PAUSE_MAX_S: Final = 1.0
 _OPENING_MAX_S: Final = 3.0  # an unreachable host never responds
@@ -59,7 +59,7 @@ def gc_disabled() -> Iterator[None]:
 
 
 class Runner:
-    """Runs each person's script. The first `spares` connections send the concurrent duplicates (twins)."""
+    """Runs each person's script. The first `spares` connections send the concurrent duplicates."""
 
     def __init__(
         self,
@@ -161,11 +161,11 @@ class Runner:
         self._ready.append((script, None))
         self._abandon_if_disconnected()
 
-    def _resend(self, script: Script, request: Request, avoided: Target | None) -> None:
+    def _resend(self, script: Script, request: Request, failed_target: Target | None) -> None:
         """Send the request again, if possible at another URL, as soon as a connection is free."""
         free = self._free
         for _ in range(min(len(free), _CONNECTIONS_SCANNED_MAX)):
-            if free[0].alive and (free[0].peer != avoided or len(self._targets) == 1):
+            if free[0].alive and (free[0].peer != failed_target or len(self._targets) == 1):
                 break
             free.rotate(-1)
         while free:
@@ -224,11 +224,11 @@ class Runner:
     def _schedule_retry(
         self, script: Script, pause_s: float, request: Request, connection: Connection
     ) -> None:
-        """Schedule a retry or a follow-up. The person's script waits for it."""
+        """Schedule a retry or a poll. The person's script waits for it."""
         self.counts.repeated += request.follows is None
         self.counts.followed += request.follows is not None
-        avoided = connection.peer if request.follows is None else None
-        self._loop.call_later(pause_s, self._resend, script, request, avoided)
+        failed_target = connection.peer if request.follows is None else None
+        self._loop.call_later(pause_s, self._resend, script, request, failed_target)
         if connection.alive:
             self._release(connection, spare=connection in self._spare_set)
 
@@ -276,7 +276,7 @@ class Runner:
                 return True
             link = link_in(first)
             if link is not None:
-                answer = read_answer(*first.final)[1]
+                _, answer, _ = read_answer(*first.final)
                 request.target = answer.registration if answer is not None else ""
                 request.payload = cancel_bytes(self._targets[0], link, request.key, self._retry_policy.wait_s)
                 return True
@@ -319,17 +319,17 @@ class Runner:
     async def _reopen(self, target: Target | None, *, spare: bool) -> None:
         """Connect to the same URL, or else to the others in turn."""
         pause_s, deadline_ns = _REOPEN_PAUSE_S, time.monotonic_ns() + self._reopen_ns
-        turn = self._targets.index(target) if target in self._targets else 0
+        target_index = self._targets.index(target) if target in self._targets else 0
         while True:
             connection = Connection(self._on_response, self._on_connection_lost)
             try:
                 async with asyncio.timeout(_OPENING_MAX_S):
-                    await open_connection(self._targets[turn % len(self._targets)], connection)
+                    await open_connection(self._targets[target_index % len(self._targets)], connection)
                 break
             except (OSError, TimeoutError):
                 if time.monotonic_ns() > deadline_ns:
                     return
-                turn += 1
+                target_index += 1
                 await asyncio.sleep(pause_s)
                 pause_s = min(2 * pause_s, _REOPEN_PAUSE_MAX_S)
         self._live.add(connection)
@@ -411,9 +411,9 @@ def _attempt(number: int, request: Request) -> Attempt:
     elif request.status:
         outcome, answer, detail = read_answer(request.status, request.body)
     if outcome is Outcome.UNDECIDED and request.decided_status:
-        later, answer, detail = read_answer(request.decided_status, request.decided_body)
-        followed = request.decided_ns is not None
-        outcome = later if followed or later is Outcome.WRONG else outcome
+        final_outcome, answer, detail = read_answer(request.decided_status, request.decided_body)
+        was_polled_during_run = request.decided_ns is not None
+        outcome = final_outcome if was_polled_during_run or final_outcome is Outcome.WRONG else outcome
     return Attempt(
         number=number,
         person=request.person,
@@ -458,9 +458,9 @@ class RetryPolicy:
             return None
         original = request.follows or request
         if status == 202 or (request.follows is not None and status in _RETRY_STATUSES):
-            follow = self._poll_request(original)
-            if follow is not None:
-                return (0.0 if request.follows is None else _FOLLOW_PAUSE_S), follow
+            poll = self._poll_request(original)
+            if poll is not None:
+                return (0.0 if request.follows is None else _FOLLOW_PAUSE_S), poll
         if request.follows is None and status in _RETRY_STATUSES:
             return self._retry_request(original)
         return None
@@ -472,9 +472,9 @@ class RetryPolicy:
         path = location.path + (f"?{location.query}" if location.query else "")
         wait_s = max(1, min(self.wait_s, _FOLLOW_WAIT_MAX_S))
         payload = request_bytes(self.target, "GET", path, {"Prefer": f"wait={wait_s}"})
-        follow = _copy_without_result(original)
-        follow.payload, follow.follows = payload, original
-        return follow
+        poll = _copy_without_result(original)
+        poll.payload, poll.follows = payload, original
+        return poll
 
     def _retry_request(self, original: Request) -> tuple[float, Request]:
         """Return a backoff pause and a copy of the request with the same idempotency key."""
