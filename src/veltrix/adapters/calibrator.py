@@ -47,7 +47,9 @@ class CommandCalibrator:
 
 
 async def _stop(process: asyncio.subprocess.Process) -> None:
-    """Terminate the process, giving it time to stop its platform and remove its data before a kill."""
+    """Terminate the process, and kill it after a timeout in which it can stop its servers and delete its
+    data.
+    """
     with suppress(ProcessLookupError):
         process.terminate()
         try:

@@ -129,9 +129,9 @@ class OpenIdProvider:
 
     def _matches_issuer(self, issuer: str) -> bool:
         """Return whether the issuer that the provider reports is the configured one."""
-        before, tenant, after = issuer.partition(_TENANT)
-        kinds = ("common", "organizations", "consumers") if tenant else ("",)
-        return self._issuer in [f"{before}{kind}{after}" for kind in kinds]
+        before, placeholder, after = issuer.partition(_TENANT)
+        tenant_aliases = ("common", "organizations", "consumers") if placeholder else ("",)
+        return self._issuer in [f"{before}{alias}{after}" for alias in tenant_aliases]
 
     async def _get(self, url: str) -> dict[str, Any]:
         try:

@@ -106,7 +106,7 @@ class OtlpSpans:
         except Exception as error:  # an unexpected answer must not end the thread
             _log.debug("spans could not be sent: %s", error)
             sent = False
-        if sent == self._failing:
+        if sent == self._failing:  # log only the first failure and the recovery
             self._failing = not sent
             if sent:
                 _log.info("spans reach the collector again")

@@ -41,8 +41,8 @@ class Spool:
         self._directory = directory
         self._sync = sync
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        for partial in directory.glob(f".*{_PARTIAL}"):
-            partial.unlink(missing_ok=True)  # left by a process that ended while it wrote
+        for temporary in directory.glob(f".*{_PARTIAL}"):
+            temporary.unlink(missing_ok=True)  # left by a process that ended while it wrote
         self._writer = ThreadPoolExecutor(1, thread_name_prefix="spool")
         self._waiting: list[tuple[Mail, asyncio.Future[Attempt]]] = []
         self._writing: asyncio.Task[None] | None = None
@@ -62,11 +62,11 @@ class Spool:
             return Attempt(Sent.NOT_SENT, "the spool is closed")
         if not _FILE_NAME.fullmatch(mail.notice):
             return Attempt(Sent.REFUSED, "the notice's id cannot name a file")
-        done: asyncio.Future[Attempt] = asyncio.get_running_loop().create_future()
-        self._waiting.append((mail, done))
+        result: asyncio.Future[Attempt] = asyncio.get_running_loop().create_future()
+        self._waiting.append((mail, result))
         if self._writing is None:
             self._writing = asyncio.create_task(self._write_all(), name="spool")
-        return await done
+        return await result
 
     async def forget(self, notices: list[str]) -> None:
         """Overwrite and remove the files of these notices; missing ones are ignored.
@@ -74,9 +74,9 @@ class Spool:
         Raises `Unavailable` if one cannot be removed, because the erasure is then not complete.
         """
         forgotten = set(notices)
-        for mail, done in self._waiting:
-            if mail.notice in forgotten and not done.done():
-                done.set_result(Attempt(Sent.NOT_SENT, "forgotten before it was written"))
+        for mail, result in self._waiting:
+            if mail.notice in forgotten and not result.done():
+                result.set_result(Attempt(Sent.NOT_SENT, "forgotten before it was written"))
         self._waiting = [item for item in self._waiting if item[0].notice not in forgotten]
         paths = [str(self.path(notice)) for notice in notices if _FILE_NAME.fullmatch(notice)]
         loop = asyncio.get_running_loop()
@@ -102,9 +102,9 @@ class Spool:
                 attempts = await loop.run_in_executor(
                     self._writer, _write_group, str(self._directory), mails, self._sync
                 )
-                for (_, done), attempt in zip(group, attempts, strict=True):
-                    if not done.done():
-                        done.set_result(attempt)
+                for (_, result), attempt in zip(group, attempts, strict=True):
+                    if not result.done():
+                        result.set_result(attempt)
         finally:
             self._writing = None
 
@@ -114,14 +114,14 @@ def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool)
     open_files: list[tuple[int, str, str]] = []
     attempts: list[Attempt] = []
     for index, (path, content) in enumerate(mails):
-        partial = f"{directory}/.{os.getpid()}-{index if sync else 0}{_PARTIAL}"
+        temporary = f"{directory}/.{os.getpid()}-{index if sync else 0}{_PARTIAL}"
         try:
-            descriptor = _write(directory, partial, content)
+            descriptor = _write(directory, temporary, content)
             if sync:
-                open_files.append((descriptor, partial, path))
+                open_files.append((descriptor, temporary, path))
             else:
                 os.close(descriptor)
-                os.replace(partial, path)  # noqa: PTH105 - a Path would cost more than the call
+                os.replace(temporary, path)  # noqa: PTH105 - a Path would cost more than the call
         except OSError as error:
             attempts.append(Attempt(Sent.NOT_SENT, f"cannot be written: {error.strerror}"))
         else:
@@ -134,14 +134,14 @@ def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool)
     return attempts
 
 
-def _write(directory: str, partial: str, content: bytes) -> int:
+def _write(directory: str, temporary: str, content: bytes) -> int:
     """Write a file and leave it open. If the directory was removed it is created again."""
     flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
     try:
-        descriptor = os.open(partial, flags, 0o600)
+        descriptor = os.open(temporary, flags, 0o600)
     except FileNotFoundError:
         os.makedirs(directory, mode=0o700, exist_ok=True)  # noqa: PTH103 - it is a string here
-        descriptor = os.open(partial, flags, 0o600)
+        descriptor = os.open(temporary, flags, 0o600)
     try:
         rest = memoryview(content)
         while rest:
@@ -165,8 +165,8 @@ def _sync_and_rename(directory: str, open_files: Sequence[tuple[int, str, str]])
     finally:
         for descriptor, _, _ in open_files:
             os.close(descriptor)
-    for _, partial, path in open_files:
-        os.replace(partial, path)  # noqa: PTH105 - a Path would cost more than the call
+    for _, temporary, path in open_files:
+        os.replace(temporary, path)  # noqa: PTH105 - a Path would cost more than the call
     _sync_directory(directory)
 
 

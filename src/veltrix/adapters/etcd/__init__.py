@@ -1,4 +1,4 @@
-"""etcd: partition ownership, the ticker's lock, the epoch, and cluster-wide settings."""
+"""Cluster coordination through etcd: partition ownership, locks and cluster-wide settings."""
 
 import os
 

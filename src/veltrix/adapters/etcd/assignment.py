@@ -13,7 +13,9 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A running process: when it joined (a revision), and the partitions that it has or waits for."""
+    """A running process: the etcd revision at which it joined, and the partitions that it owns or waits
+    for.
+    """
 
     joined: int
     wants: frozenset[int]
@@ -34,40 +36,49 @@ def spread(
 ) -> Plan:
     """Return the plan for member `me`, given the current `owners` and its hand-overs in progress (`leaving`).
 
-    Shares differ by one at most; the larger ones go to members that own most, so that little moves. A
-    partition goes only to a member that waits for it, first to one below its share. So if a member does not
-    claim a partition, for example because it does not know its rules, another one gets it, even above its
-    share.
+    Shares differ by one at most. The larger shares go to the members that own most, so that few partitions
+    move. A partition goes only to a member that waits for it, preferably one below its share. A member may
+    not claim a partition, for example because its release is too old for the partition's decision rules. Then
+    another member gets that partition, even above its share.
     """
     if me not in members:
         return Plan((), ())
-    owned = dict.fromkeys(members, 0)
+    owned_counts = dict.fromkeys(members, 0)
     for owner in owners.values():
-        if owner in owned:
-            owned[owner] += 1
-    share = _shares(members, owned)
-    will_own = dict(owned)
-    take = []
+        if owner in owned_counts:
+            owned_counts[owner] += 1
+    share = _shares(members, owned_counts)
+    planned_counts = dict(owned_counts)
+    to_acquire = []
     for partition in sorted(
         frozenset().union(*(member.wants for member in members.values())) - owners.keys()
     ):
         candidates = [name for name, member in members.items() if partition in member.wants]
         chosen = min(
-            candidates, key=lambda name: (will_own[name] >= share[name], will_own[name], members[name].joined)
+            candidates,
+            key=lambda name: (
+                planned_counts[name] >= share[name],
+                planned_counts[name],
+                members[name].joined,
+            ),
         )
-        will_own[chosen] += 1
+        planned_counts[chosen] += 1
         if chosen == me:
-            take.append(partition)
-    deficits = {name: share[name] - will_own[name] for name in members if share[name] > will_own[name]}
-    give = _surplus(me, members, owners, leaving, owned[me] - len(leaving) - share[me], deficits)
-    return Plan(tuple(take), tuple(give))
+            to_acquire.append(partition)
+    deficits = {
+        name: share[name] - planned_counts[name] for name in members if share[name] > planned_counts[name]
+    }
+    to_hand_over = _surplus(
+        me, members, owners, leaving, owned_counts[me] - len(leaving) - share[me], deficits
+    )
+    return Plan(tuple(to_acquire), tuple(to_hand_over))
 
 
-def _shares(members: Mapping[str, Member], owned: Mapping[str, int]) -> dict[str, int]:
+def _shares(members: Mapping[str, Member], owned_counts: Mapping[str, int]) -> dict[str, int]:
     """Return how many partitions each member should own."""
     partitions = frozenset().union(*(member.wants for member in members.values()))
     base_share, remainder = divmod(len(partitions), len(members))
-    ranked_members = sorted(members, key=lambda name: (-owned[name], members[name].joined))
+    ranked_members = sorted(members, key=lambda name: (-owned_counts[name], members[name].joined))
     return {name: base_share + (rank < remainder) for rank, name in enumerate(ranked_members)}
 
 

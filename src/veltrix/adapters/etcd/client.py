@@ -52,7 +52,6 @@ class Entry:
 
     @classmethod
     def of(cls, kv: rpc.KeyValue) -> Entry:
-        """Create an entry from etcd's protobuf message."""
         return cls(kv.key.decode(), kv.value, kv.create_revision, kv.mod_revision, kv.lease)
 
 
@@ -220,7 +219,7 @@ class EtcdClient:
         return self._caller.stream(WATCH, requests)
 
     def report_broken_watch(self, stream: Stream[rpc.WatchResponse], *, login: bool) -> None:
-        """Switch endpoints after a broken watch, and with `login` also log in again."""
+        """Switch endpoints after a broken watch. If `renew_login` is set, also log in again."""
         self._caller.fail_over(stream.endpoint)
         if login:
             self._caller.forget_login()

@@ -11,7 +11,8 @@ creations share one. The epoch is read in the same transaction; an operator rais
 restored from an older state.
 
 **When a grant is lost.** A lease alone protects nothing: a process may be paused between checking its lease
-and writing. The ledger's fence protects the data, so the following only affects availability:
+and writing. The ledger's fence protects the data, so the following only affects availability.
+`Grant.lost` is the event that tells the owner to stop.
 
 - The key is gone or belongs to another process, according to a watch, a listing or a failed campaign. `lost`
   is set.
@@ -167,9 +168,9 @@ class EtcdCoordinator:
         await self._client.run(verify_term, self._client, term)
 
     async def rules_known(self) -> int:
-        """Return the newest rules version that every running process supports.
+        """Return the newest version of the decision rules that every running process supports.
 
-        Processes that start later refuse partitions with newer rules.
+        A process that starts later refuses any partition whose rules are too new for it.
         """
         return self._reconciler.rules_known()
 

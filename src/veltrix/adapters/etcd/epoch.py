@@ -64,14 +64,14 @@ def prepare_epoch(client: EtcdClient) -> bool:
     key = Names(client.prefix).epoch
     return (
         client.get_with_revision(key)[0] is None
-        and client.txn([changed_at(key, 0)], [put(key, b"1")]).succeeded
+        and client.txn([changed_at(key, revision=0)], [put(key, b"1")]).succeeded
     )
 
 
 def record_log(client: EtcdClient, log: LogIdentity) -> None:
-    """Record the log's identity for processes of 0.9.0 and earlier.
+    """Store the command log's identity in etcd, where Veltrix 0.9.0 and earlier read it.
 
-    Later releases read it from the ledger.
+    Later releases read the identity from the ledger (the database of decisions).
     """
     value = json.dumps({"topic_id": log.topic_id, "generation": log.generation}).encode()
     client.txn([], [put(Names(client.prefix).log, value)])

@@ -44,23 +44,25 @@ class Change:
 
 
 class Follower:
-    """Watches a key prefix in a thread, and calls `listed` with all keys and `changed` with later changes.
+    """Watches a key prefix in a thread.
 
-    `listed` is called again after each interruption. Then `changed` may report changes older than the
-    listing.
+    Calls `on_listing` with all keys, and `on_changes` with later changes.
+
+    `on_listing` is called again after each interruption. Then `on_changes` may report changes that are older
+    than the listing.
     """
 
     def __init__(
         self,
         client: EtcdClient,
         prefix: str,
-        listed: Callable[[Listing], None],
-        changed: Callable[[Sequence[Change]], None],
+        on_listing: Callable[[Listing], None],
+        on_changes: Callable[[Sequence[Change]], None],
     ) -> None:
         self._client = client
         self._prefix = prefix
-        self._listed = listed
-        self._changed = changed
+        self._listed = on_listing
+        self._changed = on_changes
         self._closing = threading.Event()
         self._stream: Stream[rpc.WatchResponse] | None = None
         self._last_response_s = 0.0
@@ -103,7 +105,7 @@ class Follower:
         stream = self._client.watch(self._requests(ended))
         self._stream = stream
         self._last_response_s = time.monotonic()
-        stale = False
+        is_login_stale = False
         try:
             if self._closing.is_set():
                 return
@@ -112,7 +114,7 @@ class Follower:
                 self._handle_response(response)
             raise Unavailable(f"{stream.endpoint.address}: the watch ended")
         except StaleLogin:
-            stale = True
+            is_login_stale = True
             raise
         finally:
             ended.set()
@@ -120,7 +122,7 @@ class Follower:
             with suppress(Exception):  # the stream has ended, so its errors do not matter
                 stream.cancel()
             if not self._closing.is_set():
-                self._client.report_broken_watch(stream, login=stale)
+                self._client.report_broken_watch(stream, login=is_login_stale)
 
     def _handle_response(self, response: rpc.WatchResponse) -> None:
         if response.canceled:

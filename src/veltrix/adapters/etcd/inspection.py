@@ -88,7 +88,7 @@ async def inspect_etcd(settings: EtcdSettings, *, patroni: str = "/service/") ->
 
 
 async def owned_resources(settings: EtcdSettings) -> frozenset[str]:
-    """Return the resources (partitions and the ticker) that have an owner. Raises `PortError`."""
+    """Return the names of the partitions and locks that have an owner. Raises `PortError`."""
     client = await EtcdClient.open(settings)
     try:
         owners = Names(client.prefix).owners
@@ -98,14 +98,14 @@ async def owned_resources(settings: EtcdSettings) -> frozenset[str]:
     return frozenset(entry.key.removeprefix(owners) for entry in listing.entries)
 
 
-def _inspect_cluster(client: EtcdClient, servers: tuple[Server, ...], patroni: str) -> Inspection:
+def _inspect_cluster(client: EtcdClient, servers: tuple[Server, ...], patroni_prefix: str) -> Inspection:
     members = tuple(
         Member(member.name, tuple(member.clientURLs), tuple(member.peerURLs), member.isLearner)
         for member in client.members()
     )
     patroni_keys: dict[str, bytes] | None = None
     with suppress(PortError):  # Veltrix' user may have no right to read Patroni's keys
-        patroni_keys = {entry.key: entry.value for entry in client.list(patroni).entries}
+        patroni_keys = {entry.key: entry.value for entry in client.list(patroni_prefix).entries}
     lease = uuid.uuid4().int >> 66  # 62 bits, because a lease id is a signed 64-bit integer
     min_ttl_s = client.lease_grant(lease, _SHORTEST_S)
     client.lease_revoke(lease)
@@ -126,8 +126,8 @@ def _inspect_endpoint(settings: EtcdSettings, address: str) -> Server:
     if status is None:
         server = Server(address, refuses_status=True)
     else:
-        leads = status.leader == status.header.member_id
-        server = Server(address, "", status.version, leads, tuple(status.errors))
+        is_leader = status.leader == status.header.member_id
+        server = Server(address, "", status.version, is_leader, tuple(status.errors))
     return replace(server, clock_ahead_s=_clock_ahead_s(settings, address))
 
 

@@ -28,17 +28,17 @@ _JOIN_S: Final = 5.0
 
 
 class Lease:
-    """A thread that acquires and renews a lease, and calls `begun` and `ended` with the lease's id.
+    """A thread that acquires and renews a lease, and calls `on_granted` and `on_ended` with the lease's id.
 
-    `ended` is called only when etcd answers that the lease has ended, never because etcd is silent.
+    `on_ended` is called only when etcd reports that the lease has ended, never because etcd is unreachable.
     """
 
     def __init__(
-        self, client: EtcdClient, begun: Callable[[int], None], ended: Callable[[int], None]
+        self, client: EtcdClient, on_granted: Callable[[int], None], on_ended: Callable[[int], None]
     ) -> None:
         self._client = client
-        self._begun = begun
-        self._ended = ended
+        self._begun = on_granted
+        self._ended = on_ended
         self._ttl_s = math.ceil(client.settings.lease_ttl_s)
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="etcd-lease", daemon=True)

@@ -1,8 +1,8 @@
 """Detects that a process is slow or hung, so that the process can hand over its partitions.
 
 A timer ticks on the event loop. Time counts as stalled if a tick is overdue and the process uses no CPU: the
-process is throttled, swapping, or blocked in a system call. A rush delays the ticks too, but uses the CPU. A
-slow database delays no tick.
+process is throttled, swapping, or blocked in a system call. Heavy load does not count, because it uses the
+CPU. Nor does a slow database, which delays no tick.
 """
 
 from __future__ import annotations
@@ -44,15 +44,16 @@ class LoopHealth:
         """Update the moving average of the stalled share of time."""
         now_s, cpu_s = self._wall_s(), self._cpu_s()
         if self._last_tick_s is not None and (elapsed_s := now_s - self._last_tick_s) > 0:
-            explained_s = max(limits.HEALTH_TICK_S, cpu_s - self._last_cpu_s)
+            unstalled_s = max(limits.HEALTH_TICK_S, cpu_s - self._last_cpu_s)
             weight = 1 - math.exp(-elapsed_s / limits.STALL_AVERAGE_S)
-            self._stalled_share += weight * (max(0.0, 1 - explained_s / elapsed_s) - self._stalled_share)
+            self._stalled_share += weight * (max(0.0, 1 - unstalled_s / elapsed_s) - self._stalled_share)
         self._last_tick_s, self._last_cpu_s = now_s, cpu_s
 
     def is_slow(self) -> bool:
-        """Whether the process is hung, mostly stalled, or on probation after that.
+        """Return whether the process is hung, mostly stalled, or on probation.
 
-        A throttled process looks healthy while it has no work, so each relapse doubles the probation.
+        Probation is the period after a stall in which the process still counts as slow. A throttled process
+        looks healthy while it has no work, so the period doubles if the process soon stalls again.
         """
         now_s = self._wall_s()
         is_hung = self._last_tick_s is not None and now_s - self._last_tick_s > limits.HUNG_AFTER_S

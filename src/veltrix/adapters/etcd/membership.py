@@ -15,7 +15,7 @@ class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
     rules: int = 2
     """The newest version of the decision rules that the member supports.
 
-    Old releases omit it, and support 2.
+    Releases that predate this field support version 2.
     """
     clock: int | None = None
     """How many seconds the member's clock is ahead of the database's clock."""

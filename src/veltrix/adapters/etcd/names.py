@@ -17,7 +17,7 @@ class Names:
 
     @property
     def epoch(self) -> str:
-        """The key of the epoch, which is the first part of every ownership term."""
+        """The key of the epoch, a counter that operators raise after restoring etcd."""
         return f"{self.prefix}/epoch"
 
     @property

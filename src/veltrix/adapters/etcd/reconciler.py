@@ -64,8 +64,11 @@ class _Owned:
 
 @dataclass(slots=True)
 class _Work:
-    """The requests of one round. Their keys are bound to the lease for which they were planned: if it has
-    ended meanwhile, etcd refuses them. Keys without a lease would never be deleted."""
+    """The etcd requests of one round.
+
+    Keys are written with the lease that was current during planning, because keys without a lease would never
+    be deleted. If that lease has ended meanwhile, etcd refuses the writes.
+    """
 
     lease: int = 0
     membership: bytes | None = None
@@ -76,8 +79,11 @@ class _Work:
 
 
 class Reconciler:
-    """The state that the threads share, guarded by `lock`, and the thread that acts on it. Calls `list_anew`
-    when the keys must be listed again before the next round; `listed` is set when that is done."""
+    """The state that the threads share, guarded by `lock`, and the thread that acts on that state.
+
+    The thread calls `relist` when all keys must be read again, and sends no requests until `has_listing` is
+    set.
+    """
 
     def __init__(
         self,
@@ -85,14 +91,14 @@ class Reconciler:
         group: str,
         member: str,
         loop: asyncio.AbstractEventLoop,
-        list_anew: Callable[[], None],
+        relist: Callable[[], None],
     ) -> None:
         self.lock = threading.Condition()
         self.cache = KeyCache()
         self.lease = 0
         self.listed = False
         self._client = client
-        self._list_anew = list_anew
+        self._list_anew = relist
         self._names = Names(client.prefix)
         self._group, self._member = group, member
         self._membership_key = f"{self._names.members}{group}/{member}"
@@ -379,7 +385,7 @@ class Reconciler:
         """Try once to create the resource's key. If another process owns the resource, cache that key."""
         key = self._names.owners + resource
         result = self._transact(
-            [created_at(key, 0)],
+            [created_at(key, revision=0)],
             [put(key, self._member.encode(), lease), read(key), read(self._names.epoch)],
             [read(key)],
         )

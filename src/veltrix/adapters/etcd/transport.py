@@ -142,17 +142,18 @@ def credentials_of(settings: EtcdSettings) -> grpc.ChannelCredentials | None:
     """Read the TLS credentials from their files, or return None without TLS. Raises `Mismatch`."""
     if not settings.tls:
         return None
-    parts = []
+    pem_files = []
     for path in (settings.ca_file, settings.key_file, settings.certificate_file):
         try:
-            parts.append(None if path is None else path.read_bytes())
+            pem_files.append(None if path is None else path.read_bytes())
         except OSError as error:
             raise Mismatch(
                 f"{path} for etcd's TLS cannot be read ({error.strerror}); give another file"
             ) from error
-    if (parts[1] is None) != (parts[2] is None):
+    ca, key, certificate = pem_files
+    if (key is None) != (certificate is None):
         raise Mismatch("only one of etcd's certificate_file and key_file is given; give both, or neither")
-    return grpc.ssl_channel_credentials(parts[0], parts[1], parts[2])
+    return grpc.ssl_channel_credentials(ca, key, certificate)
 
 
 _REFUSED: Final = {

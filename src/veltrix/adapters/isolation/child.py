@@ -60,7 +60,7 @@ def main(folder: str, channel_fd: str, *limits: str) -> int:
 
 def _run_next_task(channel: socket.socket, folder: str) -> None:
     """Receive a task's name ("module:function") with its input and output, and run it."""
-    name, files, _, _ = socket.recv_fds(channel, _NAME_MAX_BYTES, 2)
+    name, files, _, _ = socket.recv_fds(channel, _NAME_MAX_BYTES, maxfds=2)
     if not name:
         _end_with_parent(folder)
     module, _, function = name.decode().partition(":")

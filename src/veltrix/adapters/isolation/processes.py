@@ -37,10 +37,10 @@ _FAILURES: Final = {
 
 
 class Processes:
-    """Runs at most `at_once` tasks at the same time; others wait."""
+    """A pool of worker processes that runs at most `max_concurrent` tasks at a time."""
 
-    def __init__(self, at_once: int) -> None:
-        self._semaphore = asyncio.Semaphore(at_once)
+    def __init__(self, max_concurrent: int) -> None:
+        self._semaphore = asyncio.Semaphore(max_concurrent)
         self._idle: dict[_Worker, asyncio.Task[None]] = {}
 
     async def run(self, task: Task, content: AsyncIterable[bytes], limits: Limits) -> BinaryIO:
@@ -97,18 +97,18 @@ class _Worker:
         A worker is reusable if it left no files and has used little of its CPU and memory limits.
         """
         loop, name = asyncio.get_running_loop(), f"{task.__module__}:{task.__qualname__}"
-        feed, source = socket.socketpair()
-        feed.setblocking(False)
-        with feed, suppress(BrokenPipeError, ConnectionResetError):  # a task may end before its input
-            with source:
-                socket.send_fds(self.channel, [name.encode()], [source.fileno(), output.fileno()])
+        input_writer, input_reader = socket.socketpair()
+        input_writer.setblocking(False)
+        with input_writer, suppress(BrokenPipeError, ConnectionResetError):  # a task may end before its input
+            with input_reader:
+                socket.send_fds(self.channel, [name.encode()], [input_reader.fileno(), output.fileno()])
             async for chunk in content:
-                await loop.sock_sendall(feed, chunk)
+                await loop.sock_sendall(input_writer, chunk)
         with suppress(ConnectionResetError):
             if report := await loop.sock_recv(self.channel, USAGE.size):
                 cpu_s, grown_bytes = USAGE.unpack(report)
-                is_spent = cpu_s >= WARM_WORKER_CPU_S or grown_bytes >= WARM_WORKER_MAX_BYTES
-                return not (is_spent or self._has_files())
+                has_used_too_much = cpu_s >= WARM_WORKER_CPU_S or grown_bytes >= WARM_WORKER_MAX_BYTES
+                return not (has_used_too_much or self._has_files())
         code = await self.process.wait()
         raise TaskFailed(_FAILURES.get(code, Limit.CRASHED), _describe_exit(self.errors, code))
 

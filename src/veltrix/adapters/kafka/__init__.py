@@ -1,7 +1,7 @@
-"""The log, published facts and replies in Apache Kafka, through librdkafka.
+"""Kafka adapters for the command log, published facts (domain events) and replies to waiting processes.
 
-Needs the extra `cluster` (confluent-kafka). Each client has one Python thread that waits for librdkafka and
-wakes the event loop once for each burst of messages (`threads`).
+They need the extra `cluster` (confluent-kafka). Each client has one Python thread that waits for librdkafka
+and wakes the event loop once for each burst of messages (see `threads`).
 """
 
 from veltrix.adapters.kafka.feed import KafkaFeed

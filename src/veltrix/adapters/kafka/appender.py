@@ -37,17 +37,17 @@ Headers = list[tuple[str, str | bytes | None]]
 class _Append:
     """One call of `append`. librdkafka calls it with the outcome, in the producer's thread."""
 
-    __slots__ = ("append_ms", "client", "deadline_s", "done", "error", "headers", "lane", "offset", "value")
+    __slots__ = ("append_ms", "client", "deadline_s", "done", "error", "headers", "offset", "queue", "value")
 
     def __init__(
         self,
-        lane: _PartitionQueue,
+        queue: _PartitionQueue,
         value: bytes,
         headers: Headers,
         done: asyncio.Future[Appended],
         deadline_s: float,
     ) -> None:
-        self.lane = lane
+        self.queue = queue
         self.value = value
         self.headers = headers
         self.done = done
@@ -71,7 +71,7 @@ class _Append:
 
 
 class _PartitionQueue:
-    """The send queue of one partition, called a lane: its waiting appends, and the number in flight."""
+    """The send queue of one partition: its waiting appends, and the number in flight."""
 
     __slots__ = ("in_flight", "last_offset", "partition", "waiting")
 
@@ -105,20 +105,20 @@ class Appender:
 
     async def append(self, partition: int, record: Record) -> Appended:
         """Append one record; returns once it is acknowledged."""
-        lane, headers = self._validate(partition, record)
+        queue, headers = self._validate(partition, record)
         if self._records >= QUEUE_MAX_RECORDS or self._bytes >= QUEUE_MAX_BYTES:
             raise Unavailable(f"{self._records} records already wait for Kafka; try again later")
         done: asyncio.Future[Appended] = self._loop.create_future()
-        append = _Append(lane, record.value, headers, done, self._loop.time() + self._timeout_s)
+        append = _Append(queue, record.value, headers, done, self._loop.time() + self._timeout_s)
         self._records += 1
         self._bytes += len(record.value)
-        lane.waiting.append(append)
+        queue.waiting.append(append)
         self._unsettled.append(append)
         if self._sweeping is None:
             self._idle.clear()
             self._sweeping = self._loop.call_later(_SWEEP_S, self._sweep)
-        if not lane.in_flight:
-            self._schedule_send(lane)
+        if not queue.in_flight:
+            self._schedule_send(queue)
         return await done
 
     @property
@@ -137,9 +137,7 @@ class Appender:
         await self._client.close()
 
     def _validate(self, partition: int, record: Record) -> tuple[_PartitionQueue, Headers]:
-        """Check that the record can be appended, and return its partition's queue (lane) and Kafka
-        headers.
-        """
+        """Check that the record can be appended, and return its partition's queue and its Kafka headers."""
         if self._closing:
             raise Unavailable("the log is closed")
         if self._refusal is not None:
@@ -159,48 +157,48 @@ class Appender:
             raise Rejected(f"the record's trace or reply address is not valid text: {error}") from error
         return self._lanes[partition], headers
 
-    def _schedule_send(self, lane: _PartitionQueue) -> None:
-        """Send the lane's records after this event loop iteration, so that its appends are batched."""
+    def _schedule_send(self, queue: _PartitionQueue) -> None:
+        """Send the queued records after this event loop iteration, so that concurrent appends are batched."""
         if not self._dirty:
             self._loop.call_soon(self._flush)
-        self._dirty.add(lane)
+        self._dirty.add(queue)
 
     def _flush(self) -> None:
         dirty, self._dirty = self._dirty, set()
-        for lane in dirty:
-            self._send(lane)
+        for queue in dirty:
+            self._send(queue)
 
-    def _send(self, lane: _PartitionQueue) -> None:
+    def _send(self, queue: _PartitionQueue) -> None:
         """Hand a burst to librdkafka unless one is in flight."""
-        if lane.in_flight:
+        if queue.in_flight:
             return
         client, now_s = self._client, self._loop.time()
-        while lane.waiting and lane.in_flight < limits.APPEND_BATCH_MAX:
-            append = lane.waiting[0]
+        while queue.waiting and queue.in_flight < limits.APPEND_BATCH_MAX:
+            append = queue.waiting[0]
             if append.deadline_s <= now_s:  # the previous burst may finish before the next sweep
                 self._time_out(append)
             if append.done.done():  # cancelled or timed out
-                self._release_capacity(lane.waiting.popleft())
+                self._release_capacity(queue.waiting.popleft())
                 continue
             append.client = client
             try:
                 client.produce(
                     self._topic,
                     append.value,
-                    partition=lane.partition,
+                    partition=queue.partition,
                     on_delivery=append,
                     headers=append.headers,
                 )
             except BufferError:  # records of other partitions fill librdkafka's queue
                 append.client = None
-                self._loop.call_later(_QUEUE_FULL_RETRY_S, self._schedule_send, lane)
+                self._loop.call_later(_QUEUE_FULL_RETRY_S, self._schedule_send, queue)
                 return
             except KafkaException as exception:
-                lane.waiting.popleft()
+                queue.waiting.popleft()
                 self._fail_unsent(append, client, error_of(exception))
                 return
-            lane.waiting.popleft()
-            lane.in_flight += 1
+            queue.waiting.popleft()
+            queue.in_flight += 1
 
     def _fail_unsent(self, append: _Append, client: PolledProducer[_Append], error: KafkaError) -> None:
         """Fail an append that the client did not accept, and so certainly did not send."""
@@ -211,15 +209,15 @@ class Appender:
         self._release_capacity(append)
         if error.fatal() or error.code() == KafkaError._FATAL:
             self._replace(client)
-        self._schedule_send(append.lane)
+        self._schedule_send(append.queue)
 
     def _settle(self, delivered: list[_Append]) -> None:
         """Process the outcomes of a burst, after sending the records that waited for them."""
         for append in delivered:
-            append.lane.in_flight -= 1
-        for lane in {append.lane for append in delivered}:
-            if lane.waiting:
-                self._send(lane)
+            append.queue.in_flight -= 1
+        for queue in {append.queue for append in delivered}:
+            if queue.waiting:
+                self._send(queue)
         for append in delivered:
             self._release_capacity(append)
             if append.error is not None:
@@ -228,19 +226,19 @@ class Appender:
             if append.offset < 0:  # librdkafka learned of it only from the answer to a later request
                 self._fail(append, OutcomeUnknown("Kafka has the record but did not report its offset"))
                 continue
-            lane = append.lane
-            if append.offset <= lane.last_offset:
+            queue = append.queue
+            if append.offset <= queue.last_offset:
                 self._fail(append, self._handle_offset_reset(append))
                 continue
-            lane.last_offset = append.offset
+            queue.last_offset = append.offset
             if not append.done.done():
-                append.done.set_result(Appended(lane.partition, append.offset, append.append_ms))
+                append.done.set_result(Appended(queue.partition, append.offset, append.append_ms))
 
     def _handle_offset_reset(self, append: _Append) -> PortError:
         """Refuse further appends because the topic was recreated, and return the error for this one."""
         self.refuse(
-            f"partition {append.lane.partition} of {self._topic} gave the offset {append.offset} after "
-            f"{append.lane.last_offset}: the topic was replaced; restart once log and ledger are restored"
+            f"partition {append.queue.partition} of {self._topic} gave the offset {append.offset} after "
+            f"{append.queue.last_offset}: the topic was replaced; restart once log and ledger are restored"
         )
         assert self._refusal is not None
         return OutcomeUnknown(self._refusal)
@@ -268,9 +266,9 @@ class Appender:
         unsettled = self._unsettled
         while unsettled and (unsettled[0].done.done() or unsettled[0].deadline_s <= now_s):
             self._time_out(unsettled.popleft())
-        for lane in self._lanes:
-            while lane.waiting and lane.waiting[0].done.done():
-                self._release_capacity(lane.waiting.popleft())
+        for queue in self._lanes:
+            while queue.waiting and queue.waiting[0].done.done():
+                self._release_capacity(queue.waiting.popleft())
         if unsettled:
             self._sweeping = self._loop.call_later(_SWEEP_S, self._sweep)
         else:

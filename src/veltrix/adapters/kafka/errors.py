@@ -66,10 +66,10 @@ def delivery_error(error: KafkaError) -> PortError:
 
 
 def is_about_group(error: KafkaError) -> bool:
-    """Whether an error does not matter, because it is only about the consumer's group.
+    """Return whether an error concerns only the consumer group, and can therefore be ignored.
 
-    librdkafka requires a group and looks for its coordinator, although nothing here joins one. The broker
-    refuses that to a client with rights for topics only, and the refusal arrives between the messages.
+    librdkafka requires a group and looks up its coordinator, although Veltrix never joins one. The broker
+    refuses the lookup if the client has only topic permissions, and that error arrives between the messages.
     """
     return bool(error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED)
 

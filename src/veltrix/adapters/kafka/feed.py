@@ -43,9 +43,9 @@ _Part = tuple[int, int, NumberedFact | None, int | None]
 class _Subscription(Subscription):
     """A subscriber. It gets only what is published after it subscribed."""
 
-    def __init__(self, after: dict[int, int]) -> None:
+    def __init__(self, start_offsets: dict[int, int]) -> None:
         super().__init__()
-        self._after = after
+        self._after = start_offsets
 
     def take(self, batch: Published, offset: int) -> None:
         """Add a batch that ended at this offset of the topic, unless it was published earlier."""
@@ -58,10 +58,10 @@ class _PendingBatch:
 
     __slots__ = ("client", "done", "error", "offset", "partition", "remaining_messages")
 
-    def __init__(self, client: PolledProducer[_PendingBatch], partition: int, left: int) -> None:
+    def __init__(self, client: PolledProducer[_PendingBatch], partition: int, message_count: int) -> None:
         self.client = client
         self.partition = partition
-        self.remaining_messages = left
+        self.remaining_messages = message_count
         self.offset = -1
         self.error: KafkaError | None = None
         self.done: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -123,22 +123,20 @@ class KafkaFeed:
         client = self._client
         progress = (NEXT_OFFSET, str(next_offset).encode())
         values = [_message_of(fact) for fact in facts] or [None]
-        publishing = _PendingBatch(client, partition, len(values))
+        batch = _PendingBatch(client, partition, len(values))
         last = len(values) - 1
         for index, value in enumerate(values):
             headers = [_CONTENT_TYPE] if value is not None else []
             if index == last:
                 headers.append(progress)
             try:
-                client.produce(
-                    self._topic, value, partition=partition, on_delivery=publishing, headers=headers
-                )
+                client.produce(self._topic, value, partition=partition, on_delivery=batch, headers=headers)
             except (BufferError, KafkaException) as exception:
                 raise Unavailable(f"facts cannot be published now: {exception}") from exception
-        await publishing.done
-        if publishing.error is not None:
-            raise Unavailable(f"facts were not acknowledged: {publishing.error.str()}")
-        self._published[partition] = max(self._published.get(partition, -1), publishing.offset)
+        await batch.done
+        if batch.error is not None:
+            raise Unavailable(f"facts were not acknowledged: {batch.error.str()}")
+        self._published[partition] = max(self._published.get(partition, -1), batch.offset)
 
     async def last_seq(self, partition: int) -> int:
         """Return the sequence number of the last published fact, or 0 if the partition does not exist yet."""
@@ -150,8 +148,8 @@ class KafkaFeed:
 
     def subscribe(self) -> Subscription:
         assert self._consumer is not None, "only a feed that was opened with `listen` has subscribers"
-        after = {partition: offset + 1 for partition, offset in self._published.items()}
-        subscriber = _Subscription(after)
+        start_offsets = {partition: offset + 1 for partition, offset in self._published.items()}
+        subscriber = _Subscription(start_offsets)
         self._subscribers.add(subscriber)
         return subscriber
 
@@ -204,9 +202,9 @@ class KafkaFeed:
             except (PortError, KafkaException) as error:
                 _log.debug("the topic %s could not be inspected: %s", self._topic, error)
 
-    def _receive(self, parts: list[_Part]) -> None:
+    def _receive(self, decoded: list[_Part]) -> None:
         """Assemble batches and deliver them to the subscribers."""
-        for partition, offset, fact, next_offset in parts:
+        for partition, offset, fact, next_offset in decoded:
             facts = self._partial_batches.get(partition)
             if fact is not None:
                 if facts is None:
@@ -236,14 +234,14 @@ def _message_of(fact: NumberedFact) -> bytes | None:
 
 
 def _settle(delivered: list[_PendingBatch]) -> None:
-    for publishing in delivered:
-        if not publishing.done.done():
-            publishing.done.set_result(None)
+    for batch in delivered:
+        if not batch.done.done():
+            batch.done.set_result(None)
 
 
 def _convert(messages: list[Message]) -> list[_Part]:
     """Decode messages. An unreadable one leaves a gap, which subscribers fill from the ledger."""
-    parts: list[_Part] = []
+    decoded: list[_Part] = []
     for message in messages:
         error = message.error()
         if error is not None and is_about_group(error):
@@ -262,5 +260,5 @@ def _convert(messages: list[Message]) -> list[_Part]:
                     next_offset = int(text)
         except (WireError, ValueError) as problem:
             _log.warning("a fact of partition %d cannot be read: %s", partition, problem)
-        parts.append((partition, offset, fact, next_offset))
-    return parts
+        decoded.append((partition, offset, fact, next_offset))
+    return decoded

@@ -34,7 +34,10 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The result of `inspect_kafka`. `silent` lists the unresponsive bootstrap servers with the reason."""
+    """The result of `inspect_kafka`.
+
+    `unresponsive` has the (address, error) of each failed bootstrap server.
+    """
 
     error: str = ""
     topics: Inspection | None = None
@@ -43,7 +46,7 @@ class Cluster:
 
 
 async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
-    """Inspect the cluster, its topics and each broker. Both steps have the same time limit."""
+    """Inspect the cluster, its topics and each broker. `timeout_s` limits each step, not the total."""
     connect_errors = await _connect_errors(settings.bootstrap_servers, timeout_s / 2)
     request_errors = await asyncio.gather(
         *(
@@ -51,22 +54,23 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
             for address, error_message in connect_errors
         )
     )
-    silent = tuple(
+    unresponsive = tuple(
         (address, error_message)
         for (address, _), error_message in zip(connect_errors, request_errors, strict=True)
         if error_message
     )
-    if len(silent) == len(settings.bootstrap_servers):
+    if len(unresponsive) == len(settings.bootstrap_servers):
         return Cluster(
-            error="; ".join(f"{address}: {error_message}" for address, error_message in silent), silent=silent
+            error="; ".join(f"{address}: {error_message}" for address, error_message in unresponsive),
+            silent=unresponsive,
         )
     try:
         async with asyncio.timeout(timeout_s):
             topics = await inspect_topics(settings)
     except TimeoutError:
-        return Cluster(error="the brokers did not answer in time", silent=silent)
+        return Cluster(error="the brokers did not answer in time", silent=unresponsive)
     except (PortError, Mismatch, KafkaException, ValueError) as error:
-        return Cluster(error=str(error), silent=silent)
+        return Cluster(error=str(error), silent=unresponsive)
     ids = [broker.id for broker in topics.brokers]
     addresses = [f"{broker.host}:{broker.port}" for broker in topics.brokers]
     connect_errors = await _connect_errors(addresses, timeout_s / 2)
@@ -77,7 +81,7 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
             for id_, (address, error_message) in zip(ids, connect_errors, strict=True)
         )
     )
-    return Cluster("", topics, tuple(nodes), silent)
+    return Cluster("", topics, tuple(nodes), unresponsive)
 
 
 async def _inspect_node(

@@ -78,15 +78,15 @@ class LogCopy:
         return all(current.get(key) == value for key, value in config.items())
 
     def _append(self, partition: int, records: Sequence[LogRecord]) -> None:
-        waiting = {record.offset: record for record in records}
+        unacknowledged = {record.offset: record for record in records}
 
         def delivered(error: KafkaError | None, message: Message) -> None:
             if error is not None:
                 self._failure = self._failure or f"a record was not appended: {error.str()}"
                 return
-            record = waiting.pop(message.offset() if message.offset() is not None else -1, None)  # type: ignore[arg-type]  # typed too narrowly
-            kind, at_ms = message.timestamp()
-            if record is None or kind != TIMESTAMP_CREATE_TIME or at_ms != record.append_ms:
+            record = unacknowledged.pop(message.offset() if message.offset() is not None else -1, None)  # type: ignore[arg-type]  # typed too narrowly
+            timestamp_type, at_ms = message.timestamp()
+            if record is None or timestamp_type != TIMESTAMP_CREATE_TIME or at_ms != record.append_ms:
                 self._failure = self._failure or (
                     f"partition {partition} of {self._topic} stored a record at offset {message.offset()} or "
                     f"with a different timestamp; delete the topic, run `veltrix cluster prepare` and "
@@ -103,15 +103,15 @@ class LogCopy:
         unsent = self._producer.flush(_SEND_S)
         if self._failure:
             raise Mismatch(self._failure)
-        if unsent or waiting:
-            raise Unavailable(f"Kafka did not acknowledge {len(waiting)} records in time; move again")
+        if unsent or unacknowledged:
+            raise Unavailable(f"Kafka did not acknowledge {len(unacknowledged)} records in time; move again")
 
     def _produce(
         self,
         partition: int,
         record: LogRecord,
         headers: list[tuple[str, str | bytes | None]],
-        delivered: object,
+        on_delivery: object,
     ) -> None:
         while True:
             try:
@@ -121,7 +121,7 @@ class LogCopy:
                     partition=partition,
                     timestamp=record.append_ms,
                     headers=headers,
-                    on_delivery=delivered,  # type: ignore[arg-type]  # typed too narrowly
+                    on_delivery=on_delivery,  # type: ignore[arg-type]  # typed too narrowly
                 )
             except BufferError:
                 self._producer.poll(_POLL_S)

@@ -20,12 +20,13 @@ _BEHIND_MAX_BYTES: Final = 8 * 1024 * 1024
 class Window:
     """A buffer of consecutive records of one partition, from offset `start` up to `next_offset`.
 
-    `gaps` counts consecutive fetches with missing records.
+    Records "ahead" are fetched but unread. Some records "behind" the reader are kept for repeated reads.
+    `gap_count` counts consecutive fetches with missing records.
     """
 
-    def __init__(self, partition: int, offset: int, known_end: int, first: int) -> None:
+    def __init__(self, partition: int, offset: int, known_end: int, oldest_offset: int) -> None:
         self.partition = partition
-        self.first = first  # the oldest offset that the broker has
+        self.first = oldest_offset  # the oldest offset that the broker has
         self.start = offset
         self.next_offset = offset
         self.known_end = known_end  # the broker is known to have all offsets before this one
@@ -96,10 +97,10 @@ class Window:
             self._read_offset = offset
         behind = self._read_offset - self.start
         if behind > 2 * _BEHIND_MAX_RECORDS or self._bytes_behind > _BEHIND_MAX_BYTES:
-            drop = (behind + 1) // 2  # half of them, so that the rest is rarely moved
-            self._bytes_behind -= sum(len(record.value) for record in islice(self._records, drop))
-            del self._records[:drop]
-            self.start += drop
+            evict_count = (behind + 1) // 2  # half of them, so that the rest is rarely moved
+            self._bytes_behind -= sum(len(record.value) for record in islice(self._records, evict_count))
+            del self._records[:evict_count]
+            self.start += evict_count
 
     @property
     def full(self) -> bool:

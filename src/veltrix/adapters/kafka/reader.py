@@ -1,8 +1,8 @@
-"""Reads the log, with one consumer and one thread for all partitions. Partitions are assigned explicitly.
+"""Reads the command log, with one Kafka consumer and one thread for all partitions.
 
-A partition that is read for the first time, or not in sequence, is assigned at the requested offset, after
-checking that the broker has it. From then on librdkafka fetches ahead into the partition's window, which
-serves sequential reads.
+A partition that is read for the first time, or not in sequence, is assigned to the consumer at the requested
+offset, after checking that the broker has that offset. From then on librdkafka fetches ahead into the
+partition's `Window`, a buffer that serves sequential reads.
 """
 
 from __future__ import annotations
@@ -48,9 +48,12 @@ class Reader:
         admin: Admin,
         topic: str,
         partitions: int,
-        on_suspicion: Callable[[], None],
+        request_topic_check: Callable[[], None],
     ) -> None:
-        """Create the reader. `on_suspicion` is called when a read suggests that the topic has changed."""
+        """Create the reader.
+
+        `request_topic_check` is called when a read suggests that the topic has changed.
+        """
         self._settings = settings
         self._admin = admin
         self._topic = topic
@@ -72,7 +75,7 @@ class Reader:
         self._tasks: set[asyncio.Task[None]] = set()
         self._down: str | None = None
         self._ended: PortError | None = None
-        self._on_suspicion = on_suspicion
+        self._on_suspicion = request_topic_check
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Return records from `offset` on, waiting up to `wait_s` for the first."""
@@ -140,11 +143,13 @@ class Reader:
 
     async def check_progress(self) -> None:
         """Reassign partitions that have further records but deliver none."""
-        before = {window: window.next_offset for window in self._windows.values() if not window.paused}
-        for window in before:
+        offsets_before = {
+            window: window.next_offset for window in self._windows.values() if not window.paused
+        }
+        for window in offsets_before:
             _, window.known_end = await self.fetch_bounds(window.partition)
         await asyncio.sleep(_STUCK_S)
-        for window, offset in before.items():
+        for window, offset in offsets_before.items():
             if not window.dropped and not window.paused and window.next_offset == offset < window.known_end:
                 self._drop(window)
 
@@ -158,8 +163,8 @@ class Reader:
     async def close(self) -> None:
         """End waiting reads and close the consumer; safe to call twice."""
         self.end(Unavailable("the log is closed"))
-        for repair in list(self._tasks):
-            repair.cancel()
+        for task in list(self._tasks):
+            task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._client.close()
 
@@ -183,7 +188,7 @@ class Reader:
                 if self._windows.get(partition) is window:
                     await self._assign(partition, offset)
 
-    async def _assign(self, partition: int, offset: int, gaps: int = 0) -> None:
+    async def _assign(self, partition: int, offset: int, gap_count: int = 0) -> None:
         first, end = await self.fetch_bounds(partition)
         if not first <= offset <= end:
             self._on_suspicion()
@@ -193,13 +198,13 @@ class Reader:
                 f"partition {partition} of {self._topic} holds the offsets {first} to {end}, not {offset}; "
                 "log and ledger do not belong together, restore both from the same time"
             )
-        old = self._windows.get(partition)
+        previous_window = self._windows.get(partition)
         window = Window(partition, offset, end, first)
-        window.gaps = gaps
+        window.gaps = gap_count
         window.read_s = self._loop.time()
         self._windows[partition] = window
-        if old is not None:
-            old.drop()
+        if previous_window is not None:
+            previous_window.drop()
         try:
             await self._fetch(partition, offset)
         except BaseException:
@@ -269,7 +274,10 @@ class Reader:
             self._on_error(partition, error)
 
     async def _repair(self, window: Window) -> None:
-        """Handle a gap: either messages from before an assignment, or offsets without a message."""
+        """Fetch again after a gap in the offsets, and fill the gap if it persists.
+
+        A gap is caused by messages left over from an earlier assignment, or by offsets that have no message.
+        """
         async with self._assigning[window.partition]:
             if window.dropped or self._windows.get(window.partition) is not window:
                 return

@@ -52,7 +52,7 @@ class KafkaSettings:
 
     @property
     def replies(self) -> str:
-        """The topic of replies, with one partition for each slot."""
+        """The topic of replies, with one partition for each process that waits for replies."""
         return f"{self.topic_prefix}.replies"
 
 
@@ -129,7 +129,7 @@ def best_effort_producer(settings: KafkaSettings) -> Config:
 def consumer(settings: KafkaSettings) -> Config:
     """Configure a consumer with explicit partitions and offsets: no group, commits or default offset."""
     return client(settings) | {
-        "group.id": f"{settings.client_id}-no-group",  # librdkafka requires one; see `is_about_group`
+        "group.id": f"{settings.client_id}-no-group",  # required, but never joined
         "enable.auto.commit": False,
         "enable.auto.offset.store": False,
         "auto.offset.reset": "error",

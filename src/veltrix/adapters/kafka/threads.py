@@ -62,30 +62,31 @@ _BURSTS_PENDING: Final = 4
 _LEADER_DISCOVERY_S: Final = 10.0
 """A producer of this age has had time to find all partition leaders."""
 _DISCONNECTED_REPORTS_MAX: Final = 2
-"""After so many reports without a connection a consumer is replaced."""
+"""A consumer is replaced after this many consecutive statistics reports without a connection."""
 
 T = TypeVar("T")
 Delivery = Callable[[KafkaError | None, Message], None]
 
 
 class PolledProducer(Generic[T]):
-    """A producer and its thread. Its callbacks fill `delivered`, which goes to `settle` on the event loop.
+    """A Kafka producer and the thread that polls it.
 
-    `fatal` is called on the event loop when the producer must be replaced: after a fatal error, or when it
-    may have lost a partition's leader for good (see `PolledConsumer`).
+    Delivery callbacks append to `delivered`, and that list is passed to `on_delivered` on the event loop.
+    `on_fatal` is called on the event loop when the producer must be replaced: after a fatal error, or when
+    the producer may have lost a partition's leader for good (see `PolledConsumer`).
     """
 
     def __init__(
         self,
         config: Config,
-        settle: Callable[[list[T]], None],
-        fatal: Callable[[PolledProducer[T]], None],
+        on_delivered: Callable[[list[T]], None],
+        on_fatal: Callable[[PolledProducer[T]], None],
         report: StatisticsCallback | None = None,
     ) -> None:
         self.delivered: list[T] = []
         self._loop = asyncio.get_running_loop()
-        self._settle = settle
-        self._fatal = fatal
+        self._settle = on_delivered
+        self._fatal = on_fatal
         self._began_s = self._loop.time()
         self._stopping = False
         self._producer: Producer | None = Producer(
@@ -153,16 +154,18 @@ class PolledProducer(Generic[T]):
 
 
 class PolledConsumer(Generic[T]):
-    """A consumer and its thread. The thread converts each burst of messages, the event loop receives it.
+    """A Kafka consumer and its thread.
+
+    `convert` runs on each burst in the thread, `receive` on the event loop.
 
     Only one thread may use the client at a time, so the same thread also performs all other calls, between
-    two polls. If the event loop falls behind by a few bursts the thread waits, and librdkafka's own limits
+    two polls. If the event loop falls behind by a few bursts, the thread waits and librdkafka's own limits
     apply.
 
     A client that finds a partition without a leader, because its broker was fenced for a moment, may never
     search for one again (librdkafka 2.16, its issue 5430). So a client without any connection is replaced,
-    repeatedly while there is no broker; the new one continues at the same offsets. `renewed` is called on the
-    event loop.
+    repeatedly while there is no broker. The new client continues at the same offsets, and `on_replaced` is
+    called on the event loop.
     """
 
     def __init__(
@@ -170,7 +173,7 @@ class PolledConsumer(Generic[T]):
         config: Config,
         convert: Callable[[list[Message]], T],
         receive: Callable[[T], None],
-        down: Callable[[KafkaError], None],
+        on_brokers_down: Callable[[KafkaError], None],
         report: StatisticsCallback | None = None,
         renewed: Callable[[], None] = lambda: None,
     ) -> None:
@@ -179,7 +182,7 @@ class PolledConsumer(Generic[T]):
         self._disconnected_reports = 0
         self._convert = convert
         self._receive = receive
-        self._down = down
+        self._down = on_brokers_down
         self._stopping = False
         self._pending = threading.Semaphore(_BURSTS_PENDING)
         self._actions: SimpleQueue[Callable[[Consumer], None] | None] = SimpleQueue()
@@ -201,7 +204,7 @@ class PolledConsumer(Generic[T]):
         def act(consumer: Consumer) -> None:
             try:
                 action(consumer)
-            except Exception as error:  # raised again where `do` was called
+            except Exception as error:  # re-raised in the calling coroutine
                 _call_on_loop(self._loop, _fail, done, error)
             else:
                 _call_on_loop(self._loop, _resolve, done)
@@ -231,7 +234,7 @@ class PolledConsumer(Generic[T]):
                 first = consumer.poll(CONSUMER_POLL_S)
                 if first is None:
                     continue
-                burst = [first, *consumer.consume(BURST_MAX, 0)]
+                burst = [first, *consumer.consume(BURST_MAX, timeout=0)]
                 self._pending.acquire()
                 _call_on_loop(self._loop, self._deliver_burst, self._convert(burst))
         except Exception:  # a bug; readers notice that no messages arrive

@@ -1,4 +1,8 @@
-"""Creates and inspects the command, fact and reply topics, and rejects unsafe topic configurations."""
+"""Creates and inspects the Kafka topics, and rejects unsafe topic configurations.
+
+There are three topics: commands (requests to be decided), facts (the resulting domain events) and replies
+(decisions for waiting processes).
+"""
 
 from __future__ import annotations
 
@@ -85,10 +89,10 @@ class Inspection:
 
 
 def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[str, str]]:
-    """Return the settings of each topic that the guarantees rely on.
+    """Return the required settings of each topic.
 
-    Commands are kept for ever, with timestamps of the brokers. Facts are kept for a while only, because the
-    ledger has them too. Replies are useful for seconds, so a single replica is enough.
+    Commands are kept for ever, with the brokers' timestamps. Facts expire, because the database stores them
+    too. Replies are useful only for seconds, so a single replica is enough.
     """
     common = {
         "unclean.leader.election.enable": "false",
@@ -206,7 +210,7 @@ class Admin:
         self._settings = settings
         self._last_error = last_error = deque[str](
             maxlen=1
-        )  # not a method: a reference to self would delay the collection
+        )  # the callback uses the local name, since a reference to self would delay garbage collection
         overrides = {"log_level": _CRITICAL, "error_cb": lambda error: _remember_error(last_error, error)}
         self._admin = AdminClient(client(settings) | overrides)
         self._offset_client: Consumer | None = None
@@ -224,13 +228,12 @@ class Admin:
         return admin
 
     async def _check_controller(self) -> ClusterMetadata:
-        """Find the broker that answers everything except offsets, and check that it is reachable.
+        """Return the cluster's metadata, after checking that the controller is reachable.
 
-        The metadata calls it the controller. With KRaft it is any living broker, which asks the controller.
-
-        While the controller is away, librdkafka (2.16) waits with a busy loop, and searches for a new one
-        only when its metadata expires. When all clients of a cluster did that, healthy brokers stopped
-        answering.
+        Admin requests go to the broker that the metadata names as controller. With KRaft, that is any live
+        broker, which forwards them. While that broker is down, librdkafka (2.16) busy-waits, and looks for
+        another only when its metadata expires. If all clients of a cluster do that, even healthy brokers stop
+        responding.
         """
         self._admin.poll(0)
         self._last_error.clear()
@@ -372,10 +375,10 @@ class Admin:
 
     async def topics(self, names: Iterable[str]) -> dict[str, Topic]:
         """Describe each topic, including its settings."""
-        shapes = {name: await self.describe_topic(name) for name in names}
+        topics = {name: await self.describe_topic(name) for name in names}
         return {
-            name: _with_settings(shape, await self._settings_of(name)) if shape.exists else shape
-            for name, shape in shapes.items()
+            name: _with_settings(topic, await self._settings_of(name)) if topic.exists else topic
+            for name, topic in topics.items()
         }
 
     async def cleanup_policy(self, name: str) -> str:
@@ -463,5 +466,5 @@ def _remember_error(last_error: deque[str], error: KafkaError) -> None:
 _admins: Final[WeakValueDictionary[KafkaSettings, Admin]] = WeakValueDictionary()
 
 
-def _with_settings(shape: Topic, config: dict[str, str]) -> Topic:
-    return Topic(shape.name, True, shape.topic_id, shape.partitions, shape.replicas, shape.in_sync, config)
+def _with_settings(topic: Topic, config: dict[str, str]) -> Topic:
+    return Topic(topic.name, True, topic.topic_id, topic.partitions, topic.replicas, topic.in_sync, config)

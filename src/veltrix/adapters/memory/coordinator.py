@@ -100,7 +100,7 @@ class MemoryCoordinator:
             raise TermsBehind(f"term {term} is known, but this cluster has only come to {newest}")
 
     async def rules_known(self) -> int:
-        """Return the newest rules version, unless a test has set another."""
+        """Return the newest version of the decision rules that all members support. Tests may lower it."""
         return self._cluster.rules_known
 
     async def close(self) -> None:

@@ -1,9 +1,8 @@
 """Queries and admin actions on the in-memory store of notices (outgoing mails and webhooks).
 
-A target is the mail server or webhook endpoint that receives a notice. An admin action, which messages call
-an order, is a numbered task such as sending notices again. An `entry` is a stored notice with its delivery
-state, and its `place` is its insertion number, which serves as the paging cursor. The ports document the
-methods.
+A target is the mail server or webhook endpoint that receives a notice. An admin action ("order" in error
+messages) is a numbered task such as sending notices again. A notice's `place` is its insertion number, which
+serves as the paging cursor. The methods are documented in `ports/notification`.
 """
 
 from __future__ import annotations
@@ -62,6 +61,11 @@ class MemoryDeliveries(NoticeRows):
         return [self._bounces[key] for key in keys[:limit]]
 
     async def backlog(self) -> list[Backlog]:
+        """Summarize the waiting notices of each target: their count, oldest creation time and next due time.
+
+        The oldest time ignores held notices, and mails that exceed the sending budget of an organizer's own
+        account.
+        """
         self._check_open()
         waiting: dict[str, list[NoticeEntry]] = {}
         for entry in self._entries.values():
@@ -81,7 +85,7 @@ class MemoryDeliveries(NoticeRows):
                     default=None,
                 ),
                 min((entry.due_ms for entry in entries if entry.due_ms is not None), default=None),
-                sum(row.held for row in entries),
+                sum(entry.held for entry in entries),
             )
             for target, entries in sorted(waiting.items())
         ]
@@ -178,9 +182,11 @@ class MemoryDeliveries(NoticeRows):
         return Counter(entry.detail for entry in self._pending(target) if entry.notice.organizer == organizer)
 
     async def resume(self, target: str, now_ms: int) -> None:
-        """Make the pending notices of a target due now, except for follow-ups that were never claimed.
+        """Make the pending notices of a target due now, except for follow-ups that were never claimed
+        (`fence` is 0).
 
-        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most `FOLLOW_UPS`.
+        Follow-ups are scheduled mails, such as payment reminders. They have pseudo partition numbers up to
+        `FOLLOW_UPS`.
         """
         for entry in self._pending(target):
             if entry.due_ms is not None and (entry.fence or entry.notice.partition > FOLLOW_UPS):
@@ -228,11 +234,14 @@ class MemoryDeliveries(NoticeRows):
         return page[-1].place if len(matches) > len(page) else 0
 
     def _apply_action(
-        self, kind: AdminActionKind, wanted: NoticeFilter, entry: NoticeEntry, now_ms: int
+        self, kind: AdminActionKind, notice_filter: NoticeFilter, entry: NoticeEntry, now_ms: int
     ) -> None:
         """Apply a replay, release or drop action to one notice, if the notice's status allows the action."""
         if kind is AdminActionKind.REPLAY:
-            if entry.status not in (wanted.statuses or REPLAYED) or entry.status is NoticeStatus.SUPPRESSED:
+            if (
+                entry.status not in (notice_filter.statuses or REPLAYED)
+                or entry.status is NoticeStatus.SUPPRESSED
+            ):
                 return
             if entry.status is NoticeStatus.ATTEMPTING:
                 return

@@ -62,7 +62,7 @@ class MemoryDocuments:
 
     async def latest(self, organizer: str, kind: str, about: Sequence[str]) -> list[Document]:
         pages = [
-            await self.documents(Selection(organizer, kind, about=subject), 1)
+            await self.documents(Selection(organizer, kind, about=subject), limit=1)
             for subject in set(about) - {""}
         ]
         return [page[0] for page in pages if page]

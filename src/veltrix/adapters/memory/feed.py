@@ -51,7 +51,7 @@ class MemoryFeed:
 
 
 class MemoryReplies:
-    """Delivers replies between instances that share a `switchboard`, which maps addresses to instances."""
+    """Delivers replies between instances that share `peers`, which maps addresses to instances."""
 
     def __init__(
         self,

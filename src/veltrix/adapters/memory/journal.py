@@ -92,11 +92,11 @@ class MemoryJournal:
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
         totals = defaultdict[tuple[str, str], Totals](Totals)
         for row in self._rows_of_events(selection):
-            added = totals_of(row.row)
+            row_totals = totals_of(row.row)
             if not row.row.day.startswith(selection.month):
                 # The cash totals cover only the selected month. The other totals cover all months.
-                added = added._replace(received_minor=0, returned_minor=0, withdrawn_minor=0)
-            totals[row.event, row.currency] = totals[row.event, row.currency].plus(added)
+                row_totals = row_totals._replace(received_minor=0, returned_minor=0, withdrawn_minor=0)
+            totals[row.event, row.currency] = totals[row.event, row.currency].plus(row_totals)
         return dict(totals)
 
     async def registrations_of(self, organizer: str, order: str, limit: int) -> list[str]:

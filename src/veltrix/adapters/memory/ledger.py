@@ -56,19 +56,19 @@ class MemoryLedger(MemoryQueries):
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Take over a partition and attach it to `log`, which replaces a lost log."""
         self._check_open()
-        first = first_offset(log.generation)
+        start_offset = first_offset(log.generation)
         stored = self._tables.partitions.get(partition)
         if stored is None:
-            head = Head(partition, term, owner, first, 0, 1, 1, 0, "", log.topic_id)
+            head = Head(partition, term, owner, start_offset, 0, 1, 1, 0, "", log.topic_id)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
         head = stored.head
         if head.term > term or (head.term == term and head.owner != owner):
             raise Fenced(f"partition {partition} is owned by {head.owner} under term {tuple(head.term)}")
-        if head.topic_id != log.topic_id and head.next_offset > first:
-            raise Rejected(f"partition {partition} stands at {head.next_offset}, beyond {first}")
-        if head.topic_id != log.topic_id or head.next_offset < first:
-            head = replace(head, topic_id=log.topic_id, next_offset=first, last_hash="")
+        if head.topic_id != log.topic_id and head.next_offset > start_offset:
+            raise Rejected(f"partition {partition} stands at {head.next_offset}, beyond {start_offset}")
+        if head.topic_id != log.topic_id or head.next_offset < start_offset:
+            head = replace(head, topic_id=log.topic_id, next_offset=start_offset, last_hash="")
         stored.head = replace(head, term=term, owner=owner)
         stored.log_partitions = log.partitions
         return stored.head
@@ -102,18 +102,18 @@ class MemoryLedger(MemoryQueries):
         staged = self._tables.check(changes)
         self._tables.apply(changes, staged, self._clock.now_ms())
         partition = self._tables.partitions[changes.partition]
-        before = partition.head
+        head = partition.head
         partition.head = Head(
-            before.partition,
-            before.term,
-            before.owner,
+            head.partition,
+            head.term,
+            head.owner,
             changes.new_offset,
             changes.log_time_ms,
             changes.rules_version,
             changes.next_seq,
-            before.relayed_seq,
+            head.relayed_seq,
             changes.last_hash,
-            before.topic_id,
+            head.topic_id,
         )
 
     async def relayed(
@@ -123,11 +123,11 @@ class MemoryLedger(MemoryQueries):
         stored = self._tables.partitions.get(partition)
         if stored is None or stored.head.term != term:
             raise Fenced(f"partition {partition} is not owned under term {tuple(term)}")
-        before = stored.head.relayed_seq
-        if times and (not stored.published or stored.published[-1][0] < before):
-            stored.published.append((before, None))  # earlier facts have no publication time
-        stored.published += [publication for publication in times if publication[0] > before]
-        stored.head = replace(stored.head, relayed_seq=max(before, seq))
+        previous_seq = stored.head.relayed_seq
+        if times and (not stored.published or stored.published[-1][0] < previous_seq):
+            stored.published.append((previous_seq, None))  # earlier facts have no publication time
+        stored.published += [publication for publication in times if publication[0] > previous_seq]
+        stored.head = replace(stored.head, relayed_seq=max(previous_seq, seq))
 
     async def due(
         self,
@@ -151,21 +151,34 @@ class MemoryLedger(MemoryQueries):
             assert deadline is not None
             if tables.registration_partition[registration_id] != partition:
                 continue
-            event, hold = tables.events[registration.event].event, registration.hold_number
+            event, hold_number = tables.events[registration.event].event, registration.hold_number
             event_end_ms = event.spec.ends_ms()
             if deadline < before_ms and ends_ms <= now_ms:
-                deadlines.append(Due(event.organizer, event.id, registration_id, hold, deadline))
+                deadlines.append(Due(event.organizer, event.id, registration_id, hold_number, deadline))
             elif outlasting and event.status in _RUNNING and event_end_ms < before_ms <= deadline:
-                deadlines.append(Due(event.organizer, event.id, registration_id, hold, event_end_ms - 1))
+                deadlines.append(
+                    Due(event.organizer, event.id, registration_id, hold_number, event_end_ms - 1)
+                )
         for row in tables.events.values():
             event, ends_ms = row.event, row.event.spec.ends_ms()
             if tables.event_partition[event.id] != partition:
                 continue
             if event.status in _RUNNING and ends_ms < before_ms:
-                deadlines.append(Due(event.organizer, event.id, "", 0, ends_ms))
+                deadlines.append(
+                    Due(event.organizer, event.id, registration="", hold_number=0, due_ms=ends_ms)
+                )
             remind_ms = event.remind_ms() if reminders else None
             if remind_ms is not None and remind_ms < before_ms < event.spec.last_start_ms():
-                deadlines.append(Due(event.organizer, event.id, "", 0, remind_ms, True))
+                deadlines.append(
+                    Due(
+                        event.organizer,
+                        event.id,
+                        registration="",
+                        hold_number=0,
+                        due_ms=remind_ms,
+                        remind=True,
+                    )
+                )
         deadlines.sort(key=lambda due: (due.due_ms, due.event, due.registration))
         return deadlines[:limit]
 
@@ -184,6 +197,7 @@ class MemoryLedger(MemoryQueries):
         return sorted(holds, key=lambda due: (due.due_ms, due.registration))[:limit]
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
+        """Return the ids of the encryption keys of a person's commands at an event."""
         self._check_open()
         decisions = self._tables.decided_persons.get((event, person), [])
         key_ids = [decision.key_id for decision in decisions if decision.offset < before_offset]
@@ -240,7 +254,7 @@ class MemoryLedger(MemoryQueries):
         state.occupy(self._tables.spots.get(event_id, ()))
         registrations = self._tables.registrations
         state.load_waitlisted(
-            [registrations[waiting] for _, waiting in self._tables.waiting.get(event_id, ())]
+            [registrations[registration_id] for _, registration_id in self._tables.waiting.get(event_id, ())]
         )
         state.load_waiting_addons(
             [registrations[id_] for id_ in self._tables.waiting_for_addons.get(event_id, ())]

@@ -79,16 +79,16 @@ class NoticeEntry:
         """
         notice, other = self.notice, later.notice
         if self.status is NoticeStatus.PENDING and self.detail == OVER_BUDGET:
-            is_awaited = notice.kind not in ANNOUNCEMENTS or other.kind in ANNOUNCEMENTS
+            is_worth_waiting_for = notice.kind not in ANNOUNCEMENTS or other.kind in ANNOUNCEMENTS
         else:
-            is_awaited = self.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX and (
+            is_worth_waiting_for = self.fence < 2 * limits.MAIL_ORDER_CLAIMS_MAX and (
                 self.status is NoticeStatus.ATTEMPTING or self.is_due(now_ms + limits.MAIL_ORDER_WAIT_MS)
             )
         return (
             (notice.created_ms, self.place) < (other.created_ms, later.place)
             and notice.channel == other.channel
             and (notice.recipient == other.recipient or bool(notice.thread or other.thread))
-            and is_awaited
+            and is_worth_waiting_for
         )
 
     def hold(self, detail: str = HELD) -> None:
@@ -127,13 +127,13 @@ class NoticeRows:
         self._clock = clock or WallClock()
         self._positions: dict[int, int] = {}  # partition -> seq of the last processed fact
         self._entries: dict[str, NoticeEntry] = {}
-        self._live: dict[str, NoticeEntry] = {}  # all open notices, and finished ones until the next claim
+        self._live: dict[str, NoticeEntry] = {}  # finished ones are pruned at the next claim
         self._keys: set[tuple[str, int, int, str, str]] = set()
         self._jobs: dict[tuple[int, int], FanOut] = {}
         self._held: dict[int, int] = {}  # partition -> seq up to which notices are held
         self._targets: dict[str, Target] = {}
         self._mail_usage: dict[str, tuple[Usage, int]] = {}
-        self._paced: dict[str, float] = {}  # target -> timestamp of its rate limiter, in ms
+        self._paced: dict[str, float] = {}  # by target
         self._bounces: dict[tuple[str, str], Bounce] = {}
         self._progress = Progress()
         self._closed = False
@@ -199,24 +199,24 @@ class NoticeRows:
             ):
                 entry.due_ms = now_ms
 
-    def _matching(self, wanted: NoticeFilter) -> Iterator[NoticeEntry]:
-        return (entry for entry in self._entries.values() if matches(wanted, entry))
+    def _matching(self, notice_filter: NoticeFilter) -> Iterator[NoticeEntry]:
+        return (entry for entry in self._entries.values() if matches(notice_filter, entry))
 
 
-def matches(wanted: NoticeFilter, entry: NoticeEntry) -> bool:
+def matches(notice_filter: NoticeFilter, entry: NoticeEntry) -> bool:
     """Whether a notice matches the filter."""
     notice = entry.notice
     return (
-        wanted.organizer in (None, notice.organizer)
-        and (not wanted.ids or notice.id in wanted.ids)
-        and wanted.event in (None, notice.event)
-        and wanted.registration in (None, notice.registration)
-        and (not wanted.statuses or entry.status in wanted.statuses)
-        and wanted.channel in (None, notice.channel)
-        and wanted.target in (None, notice.target)
-        and wanted.kind in (None, notice.kind)
-        and (wanted.since_ms is None or notice.created_ms >= wanted.since_ms)
-        and (wanted.until_ms is None or notice.created_ms < wanted.until_ms)
-        and (not wanted.held or entry.held)
-        and (wanted.outcome is None or any(row.outcome == wanted.outcome for row in entry.rows))
+        notice_filter.organizer in (None, notice.organizer)
+        and (not notice_filter.ids or notice.id in notice_filter.ids)
+        and notice_filter.event in (None, notice.event)
+        and notice_filter.registration in (None, notice.registration)
+        and (not notice_filter.statuses or entry.status in notice_filter.statuses)
+        and notice_filter.channel in (None, notice.channel)
+        and notice_filter.target in (None, notice.target)
+        and notice_filter.kind in (None, notice.kind)
+        and (notice_filter.since_ms is None or notice.created_ms >= notice_filter.since_ms)
+        and (notice_filter.until_ms is None or notice.created_ms < notice_filter.until_ms)
+        and (not notice_filter.held or entry.held)
+        and (notice_filter.outcome is None or any(row.outcome == notice_filter.outcome for row in entry.rows))
     )

@@ -87,8 +87,8 @@ class MemoryNotices(MemoryDeliveries):
         notices.
         """
         self._check_open()
-        # Follow-ups such as payment reminders (partitions up to `FOLLOW_UPS`) are meant to be due later, so
-        # they are corrected only after an attempt. `before` counts the attempts before the last replay.
+        # Follow-ups such as payment reminders (pseudo partitions up to `FOLLOW_UPS`) are meant to be due
+        # later, so they are corrected only after an attempt.
         future_entries = [
             entry
             for entry in self._entries.values()
@@ -243,13 +243,18 @@ class MemoryNotices(MemoryDeliveries):
         return due
 
     def _select_sendable(
-        self, name: str, due: list[NoticeEntry], now_ms: int, limit: int, target_limit: ConcurrencyLimit
+        self,
+        target_name: str,
+        due: list[NoticeEntry],
+        now_ms: int,
+        limit: int,
+        target_limit: ConcurrencyLimit,
     ) -> list[NoticeEntry]:
         """Return the due notices that the target's limits allow now.
 
         Ordered notices that must wait for an earlier one lose their due time.
         """
-        target = self._targets.get(name, Target(name))
+        target = self._targets.get(target_name, Target(target_name))
         if target.blocked_until_ms > now_ms:
             return []
         max_count = target_limit.most if target.state is TargetState.CLOSED else min(1, target_limit.most)
@@ -257,7 +262,7 @@ class MemoryNotices(MemoryDeliveries):
             max_count = min(
                 max_count,
                 send_allowance(
-                    self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst
+                    self._paced.get(target_name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst
                 ),
             )
         ready: list[NoticeEntry] = []
@@ -273,15 +278,15 @@ class MemoryNotices(MemoryDeliveries):
         """Yield the notices that no earlier mail about the same ticket order blocks, and postpone the
         rest.
         """
-        threads: dict[str, list[NoticeEntry]] = {}
+        mails_by_order: dict[str, list[NoticeEntry]] = {}
         for entry in self._live.values():
-            thread = entry.notice.thread or entry.notice.registration
-            if thread and entry.status in OPEN and not entry.notice.to_endpoint:
-                threads.setdefault(thread, []).append(entry)
+            order_key = entry.notice.thread or entry.notice.registration
+            if order_key and entry.status in OPEN and not entry.notice.to_endpoint:
+                mails_by_order.setdefault(order_key, []).append(entry)
         for entry in due:
-            others = threads.get(entry.notice.thread or entry.notice.registration, ())
-            if earlier := [other for other in others if other.blocks(entry, now_ms)]:
-                entry.due_ms = max(mail.due_ms or 0 for mail in (entry, *earlier) if mail.status in WAITING)
+            others = mails_by_order.get(entry.notice.thread or entry.notice.registration, ())
+            if blockers := [other for other in others if other.blocks(entry, now_ms)]:
+                entry.due_ms = max(mail.due_ms or 0 for mail in (entry, *blockers) if mail.status in WAITING)
             else:
                 yield entry
 
@@ -294,11 +299,16 @@ class MemoryNotices(MemoryDeliveries):
         return Claimed(entry.notice, entry.attempts - entry.before, entry.fence)
 
     def _record_claims(
-        self, name: str, count: int, now_ms: int, until_ms: int, target_limit: ConcurrencyLimit
+        self, target_name: str, count: int, now_ms: int, until_ms: int, target_limit: ConcurrencyLimit
     ) -> None:
-        """Count notices against the target's rate, and note the probe of an open breaker."""
+        """Count claims against the target's rate limit.
+
+        If its circuit breaker is not closed, start a probe.
+        """
         if target_limit.rate_per_s:
-            self._paced[name] = paced(self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, count)
-        target = self._targets.get(name)
+            self._paced[target_name] = paced(
+                self._paced.get(target_name, 0.0), now_ms, target_limit.rate_per_s, count
+            )
+        target = self._targets.get(target_name)
         if target is not None and target.state is not TargetState.CLOSED:
-            self._targets[name] = replace(probing(target, until_ms), version=target.version + 1)
+            self._targets[target_name] = replace(probing(target, until_ms), version=target.version + 1)

@@ -60,6 +60,10 @@ class MemoryNotificationSettings:
         return True
 
     async def add_secret(self, secret: SigningSecret, *, others_end_ms: int | None = None) -> None:
+        """Add a signing secret.
+
+        If `others_end_ms` is given, the endpoint's other secrets of that scheme expire by then.
+        """
         self._check_open()
         if secret.endpoint not in self._endpoints:
             raise Rejected(f"there is no endpoint {secret.endpoint}")
@@ -173,6 +177,10 @@ class MemoryNotificationSettings:
         return self._actions[after_seq : after_seq + limit]
 
     async def direct_mails(self, organizer: str, addresses: Sequence[str]) -> list[AdminAction]:
+        """Return the actions that still hold a mail sent to or by one of the addresses.
+
+        The address "" matches test mails, which have neither `addresses` nor a `target`.
+        """
         self._check_open()
         return [
             action

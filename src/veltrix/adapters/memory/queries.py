@@ -203,11 +203,11 @@ class MemoryQueries:
     def row_count(self) -> int:
         """How many rows there are."""
         tables = self._tables
-        logged = sum(
+        history_rows = sum(
             len(partition.decisions) + len(partition.facts) for partition in tables.partitions.values()
         )
-        states = len(tables.events) + len(tables.pools) + len(tables.registrations) + len(tables.seats)
-        return len(tables.partitions) + logged + states
+        state_rows = len(tables.events) + len(tables.pools) + len(tables.registrations) + len(tables.seats)
+        return len(tables.partitions) + history_rows + state_rows
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""

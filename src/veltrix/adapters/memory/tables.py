@@ -22,7 +22,7 @@ from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Changes, EventRow, Head, guests_of, occupied_seat_rows
 
 _ADMITTED = ACTIVE - UNDECIDED
-"""The statuses that the databases' index `one_per_email` covers. The rules also count undecided ones."""
+"""The statuses that the databases' unique index `one_per_email` covers."""
 _MAY_CHANGE_ARRIVAL = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationStatus.DECLINED}
 
 
@@ -172,6 +172,7 @@ class Tables:
         )
 
     def _check_commands(self, decisions: Iterable[Decision]) -> None:
+        """Reject a second decision on a command, unless it refers to the first one through `original`."""
         seen: set[str] = set()
         for decision in decisions:
             if decision.original is not None or not decision.command:
@@ -187,7 +188,7 @@ class Tables:
             key = event.organizer, event.spec.slug
             owner = slugs.get(key) or self.slugs.get(key)
             if owner in staged.events and staged.events[owner].event.spec.slug != event.spec.slug:
-                owner = None  # it was deleted
+                owner = None  # this batch deletes the event that had the slug
             if owner not in (None, event.id):
                 raise Rejected(f"slug {event.spec.slug!r} of {event.organizer} belongs to event {owner}")
             slugs[key] = event.id
@@ -222,7 +223,7 @@ class Tables:
             staged.registrations[registration.id] = registration
             self._stage_tickets(staged, registration)
         one_per_email_by_event: dict[str, bool] = {}
-        holders: dict[tuple[str, str], str] = {}
+        exclusive_in_batch: dict[tuple[str, str], str] = {}
         for registration in staged.registrations.values():
             before = self.registrations.get(registration.id)
             if (
@@ -241,16 +242,18 @@ class Tables:
                 continue
             key = registration.event, registration.person
             other = self.holders.get(key)
-            if key in holders or (other is not None and other not in staged.registrations):
+            if key in exclusive_in_batch or (other is not None and other not in staged.registrations):
                 raise Rejected(f"one person has two registrations of event {registration.event}")
-            holders[key] = registration.id
+            exclusive_in_batch[key] = registration.id
 
     def _stage_reserved_seats(self, staged: Staged, changes: Changes) -> None:
         for event, seat_key, ticket_number in occupied_seat_rows(changes):
             if event not in staged.spots:
                 stored = self.spots.get(event, {}).items()
                 staged.spots[event] = {
-                    key: owner for key, owner in stored if (event, owner) not in staged.seats
+                    key: seated_ticket
+                    for key, seated_ticket in stored
+                    if (event, seated_ticket) not in staged.seats
                 }
             if (
                 seat_key is not None

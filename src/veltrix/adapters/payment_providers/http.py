@@ -34,7 +34,7 @@ class Conflict(Unavailable):
 
 
 class Invalid(Rejected):
-    """The key may make this kind of request, but the provider refuses its content."""
+    """The API key may make this kind of request, but the provider refuses its content."""
 
 
 class ProviderMetrics(Protocol):
@@ -128,8 +128,8 @@ class ProviderHttp:
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             raise OutcomeUnknown(f"{self._name} failed ({status})")
         if status >= HTTPStatus.BAD_REQUEST:
-            refusal = _DENIED.get(status, Invalid)
-            raise refusal(f"{self._name} refused ({status}): {_reason(status, response_body, secret)}")
+            error_type = _DENIED.get(status, Invalid)
+            raise error_type(f"{self._name} refused ({status}): {_reason(status, response_body, secret)}")
         try:
             return msgspec.json.decode(response_body or b"{}", type=type_)
         except msgspec.DecodeError as error:
@@ -142,6 +142,7 @@ class HttpProvider:
     _http: ProviderHttp
 
     def intercepted(self, interceptor: Interceptor) -> Self:
+        """Return a copy of this adapter whose requests pass through `interceptor`."""
         provider = copy(self)
         provider._http = copy(self._http)
         provider._http.interceptor = interceptor
@@ -159,9 +160,10 @@ def minor_digits(currency: str) -> int:
 
 
 def opening_key(opening: Opening) -> str:
-    """Return the idempotency key for opening a payment.
+    """Return the idempotency key for creating a checkout.
 
-    It includes the closing time, because payment ids and attempt numbers repeat after a backup is restored.
+    The key includes the checkout's expiry time, because payment ids and attempt numbers repeat after a backup
+    is restored.
     """
     return f"{opening.id}-{opening.attempt}-{opening.closes_ms}"
 

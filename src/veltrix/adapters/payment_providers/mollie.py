@@ -76,9 +76,9 @@ _EQUAL_REFUND_MS: Final = 61 * 60_000
 _ID_MAX_CHARS: Final = 64
 _PAGE_SIZE: Final = 250
 _TRANSACTIONS_PAGE_SIZE: Final = 20
-"""Small, because each transaction needs a further request.
+"""The page size for balance transactions, which is small because each needs a further request.
 
-The first page has only one transaction, so that it is as recent as the balance.
+The first page has only one transaction, so that little time passes between reading that page and the balance.
 """
 _PAYOUT_STATES: Final = {"paidout": PayoutState.DONE, "failed": PayoutState.FAILED}
 _KINDS: Final = {
@@ -304,8 +304,8 @@ class Mollie(HttpProvider):
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
         """Create a refund unless it already exists. Mollie forgets idempotency keys after an hour."""
         path = f"/v2/payments/{order.reference}/refunds"
-        earlier = await self.refunds(account, order.reference, order.currency)
-        for refund in earlier:
+        existing_refunds = await self.refunds(account, order.reference, order.currency)
+        for refund in existing_refunds:
             if refund.order == order.id:
                 return refund
         body = {
@@ -318,8 +318,10 @@ class Mollie(HttpProvider):
                 await self._http.request("POST", path, account.secret, _Refund, key=key, json=body)
             )
         except Conflict as error:
-            if equal_ms := [refund.at_ms for refund in earlier if refund.amount_minor == order.amount_minor]:
-                raise RefundPostponed(str(error), max(equal_ms) + _EQUAL_REFUND_MS) from error
+            if same_amount_times_ms := [
+                refund.at_ms for refund in existing_refunds if refund.amount_minor == order.amount_minor
+            ]:
+                raise RefundPostponed(str(error), max(same_amount_times_ms) + _EQUAL_REFUND_MS) from error
             raise
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
@@ -387,7 +389,10 @@ class Mollie(HttpProvider):
         return _payout(await self._http.request("GET", path, _access_token(account), _Settlement))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
-        """List a settlement's fees, payments, refunds and chargebacks. Fees are not linked to payments."""
+        """List a settlement's fees, payments, refunds and chargebacks. Fees are not linked to payments.
+
+        The cursor `after` is "<part>/<first id of the page>", such as "refunds/re_123".
+        """
         path, secret, movements = f"/v2/settlements/{payout}", _access_token(account), list[Movement]()
         if not after:
             settlement = await self._http.request("GET", path, secret, _Settlement)
@@ -407,8 +412,8 @@ class Mollie(HttpProvider):
                 )
         if page.links.start:
             return Page(movements, f"{part}/{page.links.start}")
-        later = list(_KINDS)[list(_KINDS).index(part) + 1 :]
-        return Page(movements, f"{later[0]}/" if later else "")
+        remaining_parts = list(_KINDS)[list(_KINDS).index(part) + 1 :]
+        return Page(movements, f"{remaining_parts[0]}/" if remaining_parts else "")
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
         """Return the primary balance, including pending money."""
@@ -507,11 +512,20 @@ def _minor(amount: _Amount) -> int:
 
 
 def _payment(payment: _Payment) -> ProviderPayment:
-    """Convert a Mollie payment. A dispute appears only as a chargeback, which is final unless reversed."""
+    """Convert a Mollie payment. A dispute appears only as a chargeback, which is final unless reversed.
+
+    A PayPal payment gets a movement without an amount, which marks that its money bypasses Mollie's balance.
+    """
     withdrawn_minor = 0 if payment.charged_back is None else _minor(payment.charged_back)
     state = _PAYMENT_STATES.get(payment.status, ProviderPaymentState.OPEN)
-    bypass = Movement(
-        payment.id, MovementKind.PAYMENT, 0, 0, payment.amount.currency, 0, detour=Detour.BYPASS
+    paypal_marker = Movement(
+        payment.id,
+        MovementKind.PAYMENT,
+        amount_minor=0,
+        fee_minor=0,
+        currency=payment.amount.currency,
+        at_ms=0,
+        detour=Detour.BYPASS,
     )
     return ProviderPayment(
         payment.id,
@@ -523,7 +537,7 @@ def _payment(payment: _Payment) -> ProviderPayment:
         withdrawn_minor=withdrawn_minor,
         dispute_status=DisputeStatus.LOST if withdrawn_minor else None,
         refunded_minor=_minor(payment.refunded) if payment.refunded is not None else 0,
-        movements=(bypass,) if payment.method == "paypal" else (),
+        movements=(paypal_marker,) if payment.method == "paypal" else (),
         is_test=payment.mode == "test" if payment.mode else None,
         test_url=payment.links.change_state.href if payment.links.change_state else "",
     )

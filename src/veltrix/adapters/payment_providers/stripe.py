@@ -334,8 +334,8 @@ class Stripe(HttpProvider):
             )
         except Rejected:
             session = await self._http.request("GET", path, account.secret, _Session)
-        paid = _payment(session)
-        return await self._with_dispute(account, paid, session.currency) if paid.disputed else paid
+        current = _payment(session)
+        return await self._with_dispute(account, current, session.currency) if current.disputed else current
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Expire the session. Stripe refuses that once it is complete."""
@@ -496,9 +496,9 @@ class Stripe(HttpProvider):
         withdrawn_minor = from_stripe(withdrawn, currency.upper())
         movements = [movement for dispute in disputes.data for movement in dispute.balance_transactions]
         fees = sum(movement.fee for movement in movements if movement.currency == currency)
-        fee_minor = from_stripe(fees, currency.upper())
-        known_minor = payment.fee_minor
-        due_s = [
+        dispute_fee_minor = from_stripe(fees, currency.upper())
+        payment_fee_minor = payment.fee_minor
+        deadlines_s = [
             dispute.evidence_details.due_by for dispute in disputes.data if dispute.status in _UNANSWERED
         ]
         statuses = {
@@ -512,8 +512,10 @@ class Stripe(HttpProvider):
                 *(_movement(item, default=MovementKind.DISPUTE) for item in movements),
             ),
             withdrawn_minor=withdrawn_minor,
-            respond_by_ms=min(filter(None, due_s), default=0) * 1000,
-            fee_minor=known_minor if known_minor is None else known_minor + fee_minor,
+            respond_by_ms=min(filter(None, deadlines_s), default=0) * 1000,
+            fee_minor=payment_fee_minor
+            if payment_fee_minor is None
+            else payment_fee_minor + dispute_fee_minor,
         )
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
@@ -546,7 +548,7 @@ def to_stripe(amount_minor: int, currency: str) -> int:
     iso_digits = MINOR_DIGITS[currency]
     stripe_digits = _DIGITS.get(currency, iso_digits)
     amount, remainder = divmod(amount_minor * int(10**stripe_digits), int(10**iso_digits))
-    if remainder or (iso_digits == 3 and amount % 10):
+    if remainder or (iso_digits == 3 and amount % 10):  # Stripe requires a third decimal place to be 0
         raise Rejected(f"Stripe cannot take {amount_minor} in the smallest unit of {currency}")
     return amount
 
@@ -568,7 +570,7 @@ def _payment(session: _Session) -> ProviderPayment:
     balance = charge.balance_transaction if isinstance(charge, _Charge) else None
     if (
         isinstance(balance, _BalanceTransaction) and balance.currency.upper() == currency
-    ):  # else the fee is converted
+    ):  # a fee in another currency is left unknown
         fee_minor = from_stripe(balance.fee, currency)
     return ProviderPayment(
         session.id,
@@ -589,7 +591,8 @@ def _payment(session: _Session) -> ProviderPayment:
 def _withdrawn(dispute: _Dispute, currency: str) -> int:
     """Return the amount that a dispute has withdrawn, in the payment's currency.
 
-    Converted amounts do not cancel out when a dispute is won, because the exchange rate has changed.
+    Amounts in another currency do not cancel out when a dispute is won, because the exchange rate has
+    changed. In that case the money counts as withdrawn if there are more debits than credits.
     """
     movements = dispute.balance_transactions
     if all(movement.currency == currency for movement in movements):

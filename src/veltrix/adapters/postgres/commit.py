@@ -33,18 +33,18 @@ WITH added AS (
 """`COMMIT` with the columns of `guests_of` as further parameters. A single statement is atomic."""
 
 
-def with_reserved_seats(statement: str, parameters: int) -> str:
+def with_reserved_seats(statement: str, parameter_count: int) -> str:
     """Extend a commit statement to store reserved seats after the fence check. Adds three parameters."""
-    columns = ", ".join(f"${parameters + number}" for number in (1, 2, 3))
+    columns = ", ".join(f"${parameter_count + number}" for number in (1, 2, 3))
     return statement.replace(
         "SELECT ledger.commit_batch", f"SELECT ledger.commit_spots({columns}) FROM ledger.commit_batch"
     )
 
 
-def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | None) -> list[Any]:
+def parameters_of(changes: Changes, stored_events: Mapping[str, Event], now_ms: int | None) -> list[Any]:
     """Return the parameters of `COMMIT` for a batch.
 
-    `written` caches the stored events by id, so that unchanged events are not sent again. `now_ms` is the
+    `stored_events` caches events by id, so that unchanged events are not sent again. `now_ms` is the
     time from which new holds (temporary reservations) run; None selects the server's clock.
     """
     created = [registration for registration in changes.registrations if registration.version == 1]
@@ -80,8 +80,8 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
             for registration in changed
         ],
         _all_ticket_rows(changed),
-        [event for event in one_per_email if event not in written],
-        [event_row(row.event) for row in changes.events if written.get(row.event.id) is not row.event],
+        [event for event in one_per_email if event not in stored_events],
+        [event_row(row.event) for row in changes.events if stored_events.get(row.event.id) is not row.event],
         [(row.event.id, row.next_seat, encode_plain(row.code_uses)) for row in changes.events],
         [(row.event, row.pool, row.capacity, row.taken) for row in changes.pools],
         [(event, pool, None, None) for event, pool in changes.pools_removed],
@@ -97,9 +97,9 @@ def _inconsistency(changes: Changes) -> str | None:
             f"decisions of partition {partition} are not one for each offset from "
             f"{changes.old_offset} to {changes.new_offset}"
         )
-    first = changes.next_seq - len(changes.facts)
+    first_seq = changes.next_seq - len(changes.facts)
     if [fact.seq for fact in changes.facts if fact.partition == partition] != list(
-        range(first, changes.next_seq)
+        range(first_seq, changes.next_seq)
     ):
         return f"facts of partition {partition} do not go on without a gap"
     return None

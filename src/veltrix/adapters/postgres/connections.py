@@ -78,10 +78,10 @@ class QuietConnection(Connection):
 
 @dataclass(slots=True, eq=False)
 class Link:
-    """A connection to the primary.
+    """A connection to a server, with the state that the pool keeps about it.
 
-    The link is stale if `generation` is below the pool's, which rises when a failover is suspected. `warned`
-    holds a WARNING of the server, the only sign that a commit was not replicated.
+    The link is stale if `generation` is below the pool's, which rises when a failover is suspected.
+    `server_warning` holds a WARNING of the server, the only sign that a commit was not replicated.
     """
 
     connection: Connection
@@ -100,15 +100,16 @@ class Link:
             self.warned = str(message.message)
 
 
-async def connect(settings: PostgresSettings, session: str, address: Address, oldest: Age) -> Link:
-    """Connect to this server if it is a primary, and no older than `oldest`, in `connect_timeout_s`.
+async def connect(settings: PostgresSettings, session: str, address: Address, min_recency: Age) -> Link:
+    """Connect within `connect_timeout_s`, and check that the server is a primary of at least `min_recency`.
 
-    Raises `NotPrimary`, `TimeoutError`, or errors of asyncpg.
+    `session` is the connection's `application_name`. Raises `NotPrimary`, `TimeoutError`, or errors of
+    asyncpg.
     """
     async with asyncio.timeout(settings.connect_timeout_s):
         link = await open_link(settings, session, address)
         try:
-            await require_primary(link, oldest)
+            await require_primary(link, min_recency)
         except BaseException:
             link.drop()
             raise
@@ -173,8 +174,8 @@ async def _require_session_pooling(link: Link, settings: PostgresSettings, sessi
         other.terminate()
 
 
-async def require_primary(link: Link, oldest: Age) -> None:
-    """Raise `NotPrimary` unless the server is a primary, and no older than `oldest`."""
+async def require_primary(link: Link, min_recency: Age) -> None:
+    """Raise `NotPrimary` unless the server is a primary of at least `min_recency`."""
     try:
         row = await link.connection.fetchrow(_WITH_SYSTEM)
     except asyncpg.InsufficientPrivilegeError:  # everybody may ask, unless an administrator changed that
@@ -182,16 +183,16 @@ async def require_primary(link: Link, oldest: Age) -> None:
     assert row is not None
     in_recovery, system, timeline = row
     # PostgreSQL shows the unsigned identifier as a signed number. If unreadable, assume the same system.
-    link.age = Age(system % 2**64 or oldest.system, timeline)
+    link.age = Age(system % 2**64 or min_recency.system, timeline)
     host = f"{link.address[0]}:{link.address[1]}"
     if in_recovery:
         raise NotPrimary(f"{host} is not the primary")
-    if link.age.system < oldest.system:
+    if link.age.system < min_recency.system:
         raise NotPrimary(
             f"{host} is not the primary, but a server from before the last upgrade or restore; if you went "
             "back to it on purpose, restart this process"
         )
-    if link.age < oldest:
+    if link.age < min_recency:
         raise NotPrimary(f"{host} is not the primary any more")
 
 
@@ -260,7 +261,7 @@ async def _wait_until_primary(
     settings: PostgresSettings,
     session: str,
     address: Address,
-    oldest: Age,
+    min_recency: Age,
     deadline_s: float,
     standbys: dict[Address, Link] | None,
 ) -> Link:
@@ -277,7 +278,7 @@ async def _wait_until_primary(
             try:
                 async with asyncio.timeout(settings.connect_timeout_s):
                     link = link or await open_link(settings, session, address)
-                    await require_primary(link, oldest)
+                    await require_primary(link, min_recency)
             except _TRANSIENT_ERRORS as error:
                 if monotonic() + _RETRY_S > deadline_s:
                     raise

@@ -85,14 +85,14 @@ _COLUMNS: Final[dict[str, tuple[str, int]]] = {
     ),
     "vault.keys": ("id key", 1),
 }
-# Tables that always have one row, and when that row counts as content.
+# These tables always have one row. They count as empty unless that row matches the filter.
 _ONE_ROW: Final = {"notification.progress": "WHERE seq > 0 OR place > 0"}
 _OWNER: Final = "veltrix move"
 _PAGE_ROWS: Final = 1_000
 
 
 class DatabaseImport:
-    """A database that is being filled: the platform's, or the vault's. Use `open` to create one."""
+    """Fills the main database or the vault (the database of encryption keys). Use `open` to create one."""
 
     def __init__(self, link: Link, vault: bool) -> None:
         self._link = link

@@ -128,6 +128,7 @@ WITH sent AS (
         (sent.status = 'accepted')::integer AS accepted, (n.status = 'pending')::integer AS pending
 ) SELECT notification.tally(pending, -attempting, -accepted, 1 - pending, 0, 0, 0, 0) FROM returned
 """
+"""Marks a mail as bounced. `tally` adds the given deltas to the notice counts, one for each status."""
 _UNKNOWN_ATTEMPTS: Final = "SELECT count(*) FROM notification.attempts WHERE outcome = 'unknown'"
 
 
@@ -158,7 +159,7 @@ class PostgresDeliveries:
         return [Target(name, TargetState(state), *rest) for name, state, *rest in rows]
 
     async def bounced(self, asked: Sequence[tuple[str, str]]) -> set[tuple[str, str]]:
-        rows = await self._read(_BOUNCED, *columns(list(asked), 2))
+        rows = await self._read(_BOUNCED, *columns(list(asked), count=2))
         return {(organizer, address) for organizer, address in rows}
 
     async def bounces(self, organizer: str, after: str, limit: int) -> list[Bounce]:
@@ -195,12 +196,24 @@ class PostgresDeliveries:
 
         The SQL function takes 20 values for the action and its filter, and then the new notices' columns.
         """
-        wanted = _selected_by(action)
+        notice_filter = _selected_by(action)
         values = (
             *(action.seq, at.seq, at.place, action.kind.value, now_ms, action.created_ms, limits.ACTION_PAGE),
-            *(action.target, list(action.addresses), action.organizer, list(wanted.ids), wanted.event),
-            *(wanted.registration, sorted(wanted.statuses), wanted.channel, wanted.target, wanted.kind),
-            *(wanted.since_ms, wanted.until_ms, wanted.held),
+            *(
+                action.target,
+                list(action.addresses),
+                action.organizer,
+                list(notice_filter.ids),
+                notice_filter.event,
+            ),
+            *(
+                notice_filter.registration,
+                sorted(notice_filter.statuses),
+                notice_filter.channel,
+                notice_filter.target,
+                notice_filter.kind,
+            ),
+            *(notice_filter.since_ms, notice_filter.until_ms, notice_filter.held),
             *columns([notice_row(notice) for notice in notices], NOTICE_PARAMETERS),
         )
         (row,) = await self._write_notices(
@@ -252,7 +265,7 @@ class PostgresDeliveries:
     async def change_target(self, target: Target) -> bool:
         state = (target.name, target.state.value, target.since_ms, target.why)
         counts = (target.failures, target.opened, target.blocked_until_ms, target.version)
-        (row,) = await self._write(_function_call_sql("change_target", 8), (*state, *counts))
+        (row,) = await self._write(_function_call_sql("change_target", parameters=8), (*state, *counts))
         return bool(row[0])
 
     async def _read(self, query: str, *values: object) -> list[Any]:
@@ -276,7 +289,7 @@ class PostgresDeliveries:
         async def add(connection: Connection) -> list[Any]:
             async with connection.transaction():
                 rows = await connection.fetch(query, *values)
-                await connection.execute(_SET_THREADS, *columns(threads, 2))
+                await connection.execute(_SET_THREADS, *columns(threads, count=2))
             return rows
 
         self._check_open()
@@ -318,7 +331,7 @@ def _selected_by(action: AdminAction) -> NoticeFilter:
     return replace(notice_filter, statuses=statuses) if statuses else replace(notice_filter, ids=("",))
 
 
-def _condition(wanted: NoticeFilter) -> tuple[str, list[Any]]:
+def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
     """Convert the filter to an SQL condition and its values, which start at $3."""
     parts: list[str] = []
     values: list[Any] = []
@@ -328,27 +341,27 @@ def _condition(wanted: NoticeFilter) -> tuple[str, list[Any]]:
         parts.append(text.replace("?", f"${len(values) + 2}"))
 
     for column in ("organizer", "event", "registration", "kind"):
-        value = getattr(wanted, column)
+        value = getattr(notice_filter, column)
         if value is not None:
             add(f"{column} = ?", value)
-    if wanted.channel is not None:
-        add(f"{_CHANNEL} = ?", wanted.channel)
-    if wanted.ids:
-        add("id = ANY (?::text[])", list(wanted.ids))
-    if wanted.statuses:
-        add("status = ANY (?::text[])", sorted(wanted.statuses))
-        if wanted.statuses <= FAILED:
+    if notice_filter.channel is not None:
+        add(f"{_CHANNEL} = ?", notice_filter.channel)
+    if notice_filter.ids:
+        add("id = ANY (?::text[])", list(notice_filter.ids))
+    if notice_filter.statuses:
+        add("status = ANY (?::text[])", sorted(notice_filter.statuses))
+        if notice_filter.statuses <= FAILED:
             parts.append(_HAS_FAILED)
-    if wanted.target is not None:
-        add(f"{_TARGET} = ?", wanted.target)
-    if wanted.outcome is not None:
-        tried = "SELECT FROM notification.attempts a WHERE a.place = notices.place AND a.outcome = ?"
-        add(f"EXISTS ({tried})", wanted.outcome.value)
-    if wanted.since_ms is not None:
-        add("created_ms >= ?", wanted.since_ms)
-    if wanted.until_ms is not None:
-        add("created_ms < ?", wanted.until_ms)
-    if wanted.held:
+    if notice_filter.target is not None:
+        add(f"{_TARGET} = ?", notice_filter.target)
+    if notice_filter.outcome is not None:
+        attempts_query = "SELECT FROM notification.attempts a WHERE a.place = notices.place AND a.outcome = ?"
+        add(f"EXISTS ({attempts_query})", notice_filter.outcome.value)
+    if notice_filter.since_ms is not None:
+        add("created_ms >= ?", notice_filter.since_ms)
+    if notice_filter.until_ms is not None:
+        add("created_ms < ?", notice_filter.until_ms)
+    if notice_filter.held:
         parts.append(_IS_HELD)
     return " AND ".join(parts) or "true", values
 

@@ -69,7 +69,10 @@ _CLOCK: Final = "SELECT extract(epoch FROM clock_timestamp())::float8"
 
 @dataclass(frozen=True, slots=True)
 class Role:
-    """The role that logged in. `owns` is set if it is, or can become, the owner of Veltrix' schemas."""
+    """The role that logged in.
+
+    `owns_schemas` is set if it is, or can become, the owner of Veltrix' schemas.
+    """
 
     name: str
     superuser: bool
@@ -89,7 +92,7 @@ class Server:
     primary: bool = False
     encrypted: bool = False
     settings: dict[str, str] = field(default_factory=dict)
-    role: Role = Role("", False, (), False)
+    role: Role = Role("", superuser=False, powers=(), owns=False)
     of_roles: dict[str, dict[str, str]] = field(default_factory=dict)
     """The settings made with ALTER ROLE, by role name."""
     standbys: tuple[str, ...] = ()
@@ -160,7 +163,9 @@ async def _connect(settings: PostgresSettings, address: Address, database: str) 
 async def _query_server(connection: Connection, server: Server) -> Server:
     row = await connection.fetchrow(_ROLE)
     assert row is not None
-    powers = [word for word in ("createrole", "createdb", "replication", "bypassrls") if row[f"rol{word}"]]
+    privileges = [
+        name for name in ("createrole", "createdb", "replication", "bypassrls") if row[f"rol{name}"]
+    ]
     query = "SELECT name, setting FROM pg_settings WHERE name = ANY ($1::text[])"
     setting_rows = await connection.fetch(query, list(_INSPECTED_SETTINGS))
     roles = list(dict.fromkeys((*ROLES, row["rolname"])))
@@ -173,7 +178,7 @@ async def _query_server(connection: Connection, server: Server) -> Server:
         primary=not await connection.fetchval("SELECT pg_is_in_recovery()"),
         encrypted=bool(await connection.fetchval("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")),
         settings={setting["name"]: setting["setting"] for setting in setting_rows},
-        role=Role(row["rolname"], row["rolsuper"], tuple(powers), row["owns"]),
+        role=Role(row["rolname"], row["rolsuper"], tuple(privileges), row["owns"]),
         of_roles=_by_role(await connection.fetch(_ROLE_SETTINGS, roles)),
         standbys=tuple(
             standby["application_name"]

@@ -69,6 +69,7 @@ SELECT organizer, id, '', 0, remind_ms, true FROM ledger.events
 WHERE $5 AND remind_ms IS NOT NULL AND partition = $1 AND remind_ms < $2 AND starts_ms > $2
 ORDER BY due_ms, 2, 3 LIMIT $4
 """
+"""The query for `Due` rows. $1 to $6 are partition, before_ms, now_ms, limit, reminders and outlasting."""
 _CLOCK: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _HOLDS_AFTER: Final = "UNION ALL".join(
     f"""
@@ -110,7 +111,7 @@ class PostgresLedger(PostgresQueries):
         backend_pids: list[int] = []
 
         async def take(connection: Connection) -> Sequence[Any]:
-            # A pooler reports a fake pid.
+            # Query the pid, because the one that a connection pooler reports at login is fake.
             backend_pids.append(await connection.fetchval("SELECT pg_backend_pid()"))
             values = (partition, term.epoch, term.revision, owner, log.topic_id, log.partitions, session)
             row = await connection.fetchrow(_TAKE_OVER, *values)
@@ -123,20 +124,20 @@ class PostgresLedger(PostgresQueries):
                 values = (partition, term.epoch, term.revision, session, backend_pids[-1])
                 await self._postgres.read(lambda connection: connection.fetchval(_END_PREVIOUS, *values))
 
-        ending = asyncio.create_task(end_previous())
+        end_session_task = asyncio.create_task(end_previous())
         try:
             return head_of(await self._postgres.write(take))
         finally:
-            ending.cancel()
+            end_session_task.cancel()
             # Best effort: if it fails, the take-over runs into its lock timeout.
-            await asyncio.gather(ending, return_exceptions=True)
+            await asyncio.gather(end_session_task, return_exceptions=True)
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Take over a partition and attach it to `log`, which replaces a lost log."""
         self._check_open()
         self._written.clear()
-        first = first_offset(log.generation)
-        values = (partition, term.epoch, term.revision, owner, log.topic_id, log.partitions, first)
+        start_offset = first_offset(log.generation)
+        values = (partition, term.epoch, term.revision, owner, log.topic_id, log.partitions, start_offset)
         session = self._postgres.session
         row = await self._postgres.write(lambda connection: connection.fetchrow(_REBIND, *values, session))
         assert row is not None
@@ -157,10 +158,10 @@ class PostgresLedger(PostgresQueries):
         guests = guests_of(changes.registrations)
         statement = COMMIT_WITH_GUESTS if guests else COMMIT
         if guests:
-            parameters += columns(guests, 3)
+            parameters += columns(guests, count=3)
         if seats := occupied_seat_rows(changes):
             statement = with_reserved_seats(statement, len(parameters))
-            parameters += columns(seats, 3)
+            parameters += columns(seats, count=3)
         await self._postgres.write(lambda connection: connection.fetchval(statement, *parameters))
         self._cache_written_events(changes)
 
@@ -169,7 +170,7 @@ class PostgresLedger(PostgresQueries):
     ) -> None:
         """Record that the facts (domain events) up to `seq` are published. `times` has (seq, time) pairs."""
         self._check_open()
-        values = (partition, term.epoch, term.revision, seq, *columns(times, 2))
+        values = (partition, term.epoch, term.revision, seq, *columns(times, count=2))
         await self._postgres.write(lambda connection: connection.fetchval(_RELAYED, *values))
 
     async def due(
@@ -197,6 +198,7 @@ class PostgresLedger(PostgresQueries):
         return [Due(*row) for row in await self._rows(query, partition, after_ms, limit)]
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
+        """Return the ids of the encryption keys of a person's commands at an event."""
         rows = await self._rows(_KEYS_OF, person, event, before_offset)
         return list(dict.fromkeys(key for (key_id,) in rows for key in split_keys(key_id)))
 

@@ -126,7 +126,7 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
         loaded.events[event.id] = state
         if event.spec.hall is not None:
             state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))
-        # People keep waiting when an event's waitlist is removed.
+        # Always load the waitlist: its registrations remain after the organizer turns the waitlist off.
         await _load_in_pages(connection, _WAITING, -1, state, state.load_waitlisted)
         await _load_in_pages(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
@@ -139,10 +139,12 @@ async def _load_unpaid(connection: Connection, state: EventState) -> None:
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
     """
-    missing, before = state.counters.unpaid_tickets, _LAST_ARRIVAL
-    while missing and (page := await connection.fetch(_NEWEST, state.event.id, before, SCAN_ROWS)):
-        missing -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
-        before = page[-1][0]
+    uncounted_tickets, before_arrival = state.counters.unpaid_tickets, _LAST_ARRIVAL
+    while uncounted_tickets and (
+        page := await connection.fetch(_NEWEST, state.event.id, before_arrival, SCAN_ROWS)
+    ):
+        uncounted_tickets -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
+        before_arrival = page[-1][0]
 
 
 async def _load_in_pages(

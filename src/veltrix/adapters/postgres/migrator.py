@@ -48,7 +48,11 @@ INSERT INTO migrations.functions VALUES ($1, $2) ON CONFLICT (file) DO UPDATE SE
 
 @dataclass(frozen=True, slots=True)
 class PendingChanges:
-    """The SQL files that a database lacks. `step` is its current migration, or empty for a new database."""
+    """The SQL files that a database lacks.
+
+    A step is a migration number, such as "p0017". `step` is the database's current one, or "" for a new
+    database.
+    """
 
     step: str
     schema: tuple[SqlFile, ...]

@@ -51,11 +51,11 @@ _CLAIM: Final = (
     f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM "
     f"{_function_call_sql('claim', 10 + _LIMIT_PARAMETERS)}"
 )
-_CORRECT_TIMES: Final = f"SELECT {_function_call_sql('correct_times', 2)}"
-_FINISH: Final = f"SELECT {_function_call_sql('finish', 12)}"
+_CORRECT_TIMES: Final = f"SELECT {_function_call_sql('correct_times', parameters=2)}"
+_FINISH: Final = f"SELECT {_function_call_sql('finish', parameters=12)}"
 _ADVANCE: Final = f"SELECT {_function_call_sql('advance', 4 + NOTICE_PARAMETERS)}"
-_HOLD: Final = f"SELECT {_function_call_sql('hold', 3)}"
-_RELEASE: Final = f"SELECT {_function_call_sql('release', 1)}"
+_HOLD: Final = f"SELECT {_function_call_sql('hold', parameters=3)}"
+_RELEASE: Final = f"SELECT {_function_call_sql('release', parameters=1)}"
 _HELD: Final = "SELECT count(*) FROM notification.notices WHERE status = 'unknown' AND due_ms IS NULL"
 _JOBS: Final = """
 SELECT partition, seq, organizer, event, kind, after_arrival, trace, expires_ms FROM notification.jobs
@@ -94,7 +94,7 @@ class PostgresNotices(PostgresDeliveries):
             *(partition, after_seq, upto_seq),
             *columns([notice_row(notice) for notice in planned.notices], NOTICE_PARAMETERS),
             *columns([_job_row(job) for job in planned.jobs], _JOB_PARAMETERS),
-            *columns(planned.erased, 2),
+            *columns(planned.erased, count=2),
         )
         return [notice for (notice,) in await self._write_notices(_RECORD, values, planned.notices)]
 
@@ -135,7 +135,7 @@ class PostgresNotices(PostgresDeliveries):
             )
             for result in results
         ]
-        values = (*columns(rows, 11), limits.ATTEMPTS_KEPT_MAX)
+        values = (*columns(rows, count=11), limits.ATTEMPTS_KEPT_MAX)
         (recorded,) = (await self._write(_FINISH, values))[0]
         return int(recorded)
 

@@ -39,7 +39,6 @@ _Cached = TypeVar("_Cached")
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
 
-# A single statement is a snapshot, so all numbers of an event are as of the same offset.
 _EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
 _NOT_DELETED: Final = "status <> 'deleted'"
 _VIEW: Final = f"""
@@ -55,6 +54,7 @@ FROM ledger.events e
 JOIN ledger.counters c ON c.event = e.id
 JOIN ledger.partitions p ON p.partition = e.partition
 """
+"""The query for an event and its counts. It is one statement, so that all counts are from one snapshot."""
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.partitions WHERE partition = $1"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM ledger.partitions WHERE partition = $1"
 _FACTS_OF: Final = """
@@ -326,12 +326,15 @@ class PostgresQueries:
         return await self._postgres.read(lambda connection: connection.fetchval(query, *values))
 
     async def _matching(
-        self, wanted: Filter, after: int, statuses: list[str] | None, limit: int
+        self, selection: Filter, after: int, statuses: list[str] | None, limit: int
     ) -> list[Registration]:
         """Read registrations through a cursor until enough of them match."""
-        query, values = (_PAGE_WAITING if wanted.waiting_addons else _ALL), [wanted.event, after, statuses]
-        if wanted.guest is not None:
-            query, values = _OF_GUEST, [*values, wanted.guest]
+        query, values = (
+            (_PAGE_WAITING if selection.waiting_addons else _ALL),
+            [selection.event, after, statuses],
+        )
+        if selection.guest is not None:
+            query, values = _OF_GUEST, [*values, selection.guest]
         matches: list[Registration] = []
         self._check_open()
         async with self._postgres.snapshot() as link:
@@ -342,7 +345,7 @@ class PostgresQueries:
                 matches += [
                     registration
                     for (data,) in page
-                    if wanted.matches(registration := decode_registration(data))
+                    if selection.matches(registration := decode_registration(data))
                 ]
         return matches[:limit]
 

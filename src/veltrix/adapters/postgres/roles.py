@@ -74,7 +74,9 @@ async def _prepare(
         await connection.execute("SELECT pg_advisory_lock($1)", _LOCK)
         for role in roles:
             changes += await _ensure_role(connection, role, passwords.get(role))
-        if not await connection.fetchval("SELECT pg_has_role($1::name, 'USAGE')", OWNER):  # no superuser
+        if not await connection.fetchval(
+            "SELECT pg_has_role($1::name, 'USAGE')", OWNER
+        ):  # superusers have it
             await _run(connection, "GRANT %I TO %I", OWNER, settings.user)
         name = settings.database
         if not await connection.fetchval("SELECT count(*) FROM pg_database WHERE datname = $1", name):

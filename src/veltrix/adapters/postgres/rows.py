@@ -53,7 +53,7 @@ decode_uses: Final[Callable[[bytes], dict[str, int]]] = msgspec.json.Decoder(dic
 
 
 def columns(rows: Sequence[tuple[Any, ...]], count: int) -> list[Sequence[Any]]:
-    """Turns rows into columns; `count` is needed when there are no rows."""
+    """Transpose rows into `count` columns, which are empty if there are no rows."""
     if not rows:
         return [()] * count
     return list(zip(*rows, strict=True))
@@ -107,20 +107,20 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
     """
     deadline_ms = registration.hold_deadline_ms
     status: str = registration.status._value_  # `value` is a descriptor and many times slower
-    ttl_ms = None if deadline_ms is None else deadline_ms - registration.changed_ms
-    tickets = 0
+    hold_duration_ms = None if deadline_ms is None else deadline_ms - registration.changed_ms
+    active_tickets = 0
     for ticket in registration.seats:
-        tickets += ticket.active and ticket.addon is UNSET
+        active_tickets += ticket.active and ticket.addon is UNSET
     return (
         registration.id,
         registration.event,
         registration.arrival,
         status,
         registration.person,
-        tickets,
+        active_tickets,
         registration.hold_number,
         deadline_ms,
-        ttl_ms,
+        hold_duration_ms,
         exclusive,
         snapshot,
     )

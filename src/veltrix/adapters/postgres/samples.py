@@ -27,13 +27,13 @@ SELECT e.spec,
 FROM ledger.events e WHERE e.id = $1
 """
 _RUN: Final = """
-SELECT count(t.{number}), coalesce(min(t.{number}), 0), coalesce(max(t.{number}), 0), p.{following}
+SELECT count(t.{number}), coalesce(min(t.{number}), 0), coalesce(max(t.{number}), 0), p.{next_number}
 FROM ledger.partitions p
-LEFT JOIN ledger.{table} t ON t.partition = p.partition AND t.{number} >= p.{following} - $2
-WHERE p.partition = $1 GROUP BY p.{following}
+LEFT JOIN ledger.{table} t ON t.partition = p.partition AND t.{number} >= p.{next_number} - $2
+WHERE p.partition = $1 GROUP BY p.{next_number}
 """
-_DECISIONS: Final = _RUN.format(table="decisions", number='"offset"', following="next_offset")
-_FACTS: Final = _RUN.format(table="facts", number="seq", following="next_seq")
+_DECISIONS: Final = _RUN.format(table="decisions", number='"offset"', next_number="next_offset")
+_FACTS: Final = _RUN.format(table="facts", number="seq", next_number="next_seq")
 
 
 class PostgresSamples:
@@ -60,6 +60,6 @@ class PostgresSamples:
     async def facts(self, partition: int, most: int) -> Run | None:
         return await self._run(_FACTS, partition, most)
 
-    async def _run(self, query: str, partition: int, most: int) -> Run | None:
-        row: Any = await self._postgres.read(lambda connection: connection.fetchrow(query, partition, most))
+    async def _run(self, query: str, partition: int, limit: int) -> Run | None:
+        row: Any = await self._postgres.read(lambda connection: connection.fetchrow(query, partition, limit))
         return None if row is None else Run(*row)

@@ -42,5 +42,5 @@ def _has_one_direction(text: str) -> bool:
     """Check that right-to-left text starts and ends with such a letter and has no left-to-right ones."""
     if not any(map(stringprep.in_table_d1, text)):
         return True
-    framed = stringprep.in_table_d1(text[0]) and stringprep.in_table_d1(text[-1])
-    return framed and not any(map(stringprep.in_table_d2, text))
+    has_rtl_ends = stringprep.in_table_d1(text[0]) and stringprep.in_table_d1(text[-1])
+    return has_rtl_ends and not any(map(stringprep.in_table_d2, text))

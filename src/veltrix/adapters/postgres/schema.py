@@ -49,14 +49,14 @@ async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
     connection = link.connection
     try:
         changes = await pending_changes(connection, vault=vault)
-        lacking: set[str] = set()
+        missing: set[str] = set()
         if not vault:
             present = {row[0] for query in (_CONSTRAINTS, _INDEXES) for row in await connection.fetch(query)}
-            lacking = {*CONSTRAINTS, *INDEXES} - present
-            pending = "".join(migration.text for migration in changes.migrations)
-            lacking = {name for name in lacking if f"CONSTRAINT {name} " not in pending}
+            missing = {*CONSTRAINTS, *INDEXES} - present
+            pending_sql = "".join(migration.text for migration in changes.migrations)
+            missing = {name for name in missing if f"CONSTRAINT {name} " not in pending_sql}
     except Exception as error:
         raise port_error(error, writing=False) or error from error
     finally:
         link.drop()
-    return Schema(changes.step, tuple(changes.names), tuple(sorted(lacking)))
+    return Schema(changes.step, tuple(changes.names), tuple(sorted(missing)))

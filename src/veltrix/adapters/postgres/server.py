@@ -2,9 +2,8 @@
 
 When a call times out or its task is cancelled, asyncpg sends a CancelRequest. If that reaches a COMMIT that
 waits for its standby, the wait ends and the transaction becomes visible, although a failover would lose it.
-So every call runs in its own task, which is never cancelled, and without asyncpg's timeout. When its time is
-over, the socket is closed; a server that waits for a standby does not notice. `QuietConnection` never sends a
-CancelRequest, whatever happens to its task.
+So every call runs in its own task, which is never cancelled, and without asyncpg's timeout. On a timeout the
+pool closes the socket instead, which does not interrupt the server's wait for the standby.
 """
 
 from __future__ import annotations
@@ -122,7 +121,7 @@ class Postgres:
         try:
             try:
                 async with link.connection.transaction(isolation="repeatable_read", readonly=True):
-                    # An audit replays the whole log between the first row and the second one.
+                    # Callers may pause for long between two rows: an audit replays the whole log meanwhile.
                     await link.connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
                     yield link
             except Exception as error:
@@ -152,11 +151,10 @@ class Postgres:
         self._drop_standbys()
 
     def _begin(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
-        """Run `work` in a task.
+        """Run `work` in a task, and return a future for its result together with the task.
 
-        Return a future for its result, which can be cancelled alone, and the task.
-
-        `asyncio.shield` does the same and takes twice as long.
+        Cancelling the future does not cancel the task. `asyncio.shield` does the same, but takes twice as
+        long.
         """
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         return future, self._start(self._run_into_future(future, work, writing=writing))
@@ -185,7 +183,7 @@ class Postgres:
         try:
             link = await self._acquire()
         except Unavailable:
-            self._meters.call_failed(False)
+            self._meters.call_failed(unknown=False)
             raise
         link.warned, waited_s = "", stopwatch.seconds()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
@@ -201,7 +199,7 @@ class Postgres:
             self._release(link)
             self._meters.called(writing, waited_s, stopwatch.seconds() - waited_s)
         if writing and link.warned:
-            self._meters.call_failed(True)
+            self._meters.call_failed(unknown=True)
             raise OutcomeUnknown(f"committed only on the primary: {link.warned}")
         return result
 
@@ -275,16 +273,17 @@ class Postgres:
             self._idle.clear()
 
     async def _open_connection(self) -> Link:
-        """Connect to the primary, unless a connection became idle meanwhile. Callers share a search.
+        """Connect to the primary, unless a connection became idle meanwhile.
 
-        Connections are opened one at a time, because a burst of logins would stall a new primary.
+        Connections are opened one at a time, because a burst of logins would stall a new primary. If another
+        caller's search for the primary fails while this caller waits, both get the same error.
         """
-        stopwatch, attempts = Stopwatch(), self._attempts
+        stopwatch, failed_searches_before = Stopwatch(), self._attempts
         async with self._connecting:
             if idle := self._take_idle():
                 return idle
             link = await self._connect_to_known_primary()
-            if link is None and self._attempts != attempts:
+            if link is None and self._attempts != failed_searches_before:
                 raise Unavailable(self._failure)
             link = link or await self._find()
         self._meters.connected(stopwatch.seconds())
@@ -301,7 +300,7 @@ class Postgres:
             return await connect(self.settings, self.session, primary, self._age)
         except Exception as error:
             if isinstance(error, TimeoutError):
-                self._meters.connection_failed(True)
+                self._meters.connection_failed(timed_out=True)
             elif port_error(error, writing=False) is None and not isinstance(error, NotPrimary):
                 raise
         if self._primary == primary:

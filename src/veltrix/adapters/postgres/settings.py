@@ -72,8 +72,8 @@ class PostgresSettings:
         if self.tls == "disable":
             return "disable"
         files = (self.ca_file, self.certificate_file, self.key_file)
-        written_ns = tuple(0 if path is None else path.stat().st_mtime_ns for path in files)
-        return _context(self.tls, *files, written_ns)
+        mtimes_ns = tuple(0 if path is None else path.stat().st_mtime_ns for path in files)
+        return _context(self.tls, *files, mtimes_ns)
 
 
 @lru_cache(maxsize=16)
@@ -82,13 +82,13 @@ def _context(
     ca_file: Path | None,
     certificate_file: Path | None,
     key_file: Path | None,
-    written_ns: tuple[int, ...],
+    mtimes_ns: tuple[int, ...],
 ) -> ssl.SSLContext:
     """Create the TLS context, which is cached until one of the files changes.
 
     Loading the system's hundreds of certificates for each connection would block the event loop.
     """
-    del written_ns
+    del mtimes_ns
     context = ssl.create_default_context(cafile=None if ca_file is None else str(ca_file))
     if tls == "require":
         context.check_hostname = False

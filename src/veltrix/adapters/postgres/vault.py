@@ -88,12 +88,16 @@ class PostgresVault:
         return {KEY + key_id.hex for (key_id,) in rows}
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
-        """Delete keys. The module's docstring says where their bytes remain, and for how long."""
+        """Delete keys. The module's docstring says where their bytes remain, and for how long.
+
+        The registration service's role may delete only the keys that this process created, which the secret
+        proves.
+        """
         self._check_open()
         ids = _uuids(key_ids)
         if not ids:
             return
-        if all(key_id.hex.startswith(self._prefix) for key_id in ids):  # registration may delete only these
+        if all(key_id.hex.startswith(self._prefix) for key_id in ids):
             await self._postgres.write(lambda connection: connection.execute(_RELEASE, self._secret, ids))
         else:
             await self._postgres.write(lambda connection: connection.execute(_DESTROY, ids))

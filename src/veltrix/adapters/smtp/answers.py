@@ -63,15 +63,15 @@ def refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
     if _is_about_account(step, reply):
         return Attempt(Sent.NOT_SENT, detail, wait_s, reply.code, unreached=True)
     is_permanent = 500 <= reply.code < 600
-    is_proven = _is_about_mail(step, reply, mail)
+    is_mail_at_fault = _is_about_mail(step, reply, mail)
     return Attempt(
         Sent.REFUSED if is_permanent else Sent.NOT_SENT,
         detail,
         wait_s,
         reply.code,
-        bounced=is_permanent and is_proven and _is_mailbox_missing(reply),
+        bounced=is_permanent and is_mail_at_fault and _is_mailbox_missing(reply),
         own_fault=True,
-        ambiguous=not is_proven,
+        ambiguous=not is_mail_at_fault,
     )
 
 

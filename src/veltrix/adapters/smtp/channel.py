@@ -309,16 +309,16 @@ def validation_error(mail: Mail) -> str:
     A line end in an address would inject an SMTP command. In a message some servers take a single line feed
     or carriage return as a line end and others do not, which could end the message early (SMTP smuggling).
     """
-    for whose, path in (("sender's", mail.sender), ("recipient's", mail.recipient)):
-        if _FORBIDDEN_IN_ADDRESS.search(path):
+    for whose, address in (("sender's", mail.sender), ("recipient's", mail.recipient)):
+        if _FORBIDDEN_IN_ADDRESS.search(address):
             return f"the {whose} address holds a space, a bracket or a control character"
         try:
-            size = len(path.encode())
+            size = len(address.encode())
         except UnicodeEncodeError:
             return f"the {whose} address is not valid text"
         if size > limits.EMAIL_MAX_CHARS:
             return f"the {whose} address has more than {limits.EMAIL_MAX_CHARS} bytes"
-        if len(path.rpartition("@")[0].encode()) > _LOCAL_PART_MAX_BYTES:
+        if len(address.rpartition("@")[0].encode()) > _LOCAL_PART_MAX_BYTES:
             return f"the {whose} address has more than {_LOCAL_PART_MAX_BYTES} bytes before the @"
     line_ends = mail.content.translate(None, _NO_LINE_END)
     if line_ends != b"\r\n" * (len(line_ends) // 2):
@@ -327,7 +327,7 @@ def validation_error(mail: Mail) -> str:
 
 
 async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> Attempt:
-    """Send MAIL, RCPT, DATA and the message. Raises `_Failed` unless the server accepts it."""
+    """Send MAIL, RCPT, DATA and the message. Raises `_AttemptFailed` unless the server accepts it."""
     conversation, began_s = connection.conversation, time.monotonic()
     commands = _envelope(connection, mail)
     try:
@@ -335,8 +335,8 @@ async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> A
             replies = await conversation.exchange(b"".join(commands), len(commands), deadline_s)
         else:
             replies = await _one_by_one(conversation, commands, deadline_s)
-    except ReplyTimeout as late:
-        raise _Failed(Attempt(Sent.NOT_SENT, str(late))) from late
+    except ReplyTimeout as timeout:
+        raise _Failed(Attempt(Sent.NOT_SENT, str(timeout))) from timeout
     except SmtpConnectionLost as lost:
         if str(lost) == "the server does not speak SMTP":
             raise _Failed(Attempt(Sent.NOT_SENT, str(lost))) from lost
@@ -351,7 +351,7 @@ async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> A
 
 
 def _envelope(connection: _Connection, mail: Mail) -> list[bytes]:
-    """Build the MAIL, RCPT and DATA commands. Raises `_Failed` if the server lacks a needed extension."""
+    """Build the MAIL, RCPT and DATA commands. Raises `_AttemptFailed` if the server lacks an extension."""
     options = b""
     if _needs_smtputf8(mail):
         if not connection.international:
@@ -406,7 +406,7 @@ async def _one_by_one(
 async def _reset_and_fail(
     conversation: Conversation, mail: Mail, replies: list[SmtpReply], deadline_s: float
 ) -> None:
-    """Reset the connection after a refused envelope, and raise `_Failed`."""
+    """Reset the connection after a refused envelope, and raise `_AttemptFailed`."""
     step, reply = next(
         (step, reply)
         for step, reply in zip(_STEPS, replies, strict=False)
@@ -415,10 +415,12 @@ async def _reset_and_fail(
     failed = _Failed(refusal(step, reply, mail), reusable=reply.code != CLOSING)
     if failed.reusable:
         # After 354 the server waits for a message even without recipients (RFC 2920, 3.1): send an empty one.
-        end = b".\r\n" if len(replies) == len(_STEPS) and replies[-1].code == START_MAIL_INPUT else b""
+        empty_message = (
+            b".\r\n" if len(replies) == len(_STEPS) and replies[-1].code == START_MAIL_INPUT else b""
+        )
         try:
-            if end:
-                await conversation.exchange(end, 1, deadline_s)
+            if empty_message:
+                await conversation.exchange(empty_message, 1, deadline_s)
             [reset] = await conversation.exchange(b"RSET\r\n", 1, deadline_s)
             failed.reusable = reset.ok
         except SmtpConnectionLost:

@@ -88,7 +88,7 @@ async def read_inbox(
         try:
             return await asyncio.wrap_future(thread.submit(_session, sock.dup(), tls, account, token, after))
         except (imaplib.IMAP4.error, ValueError) as error:
-            if isinstance(error, OSError):  # an invalid certificate is both
+            if isinstance(error, OSError):  # a certificate error is both a ValueError and an OSError
                 raise
             return AccountFault.UNREACHABLE
         finally:
@@ -126,7 +126,7 @@ def _session(
             return AccountFault.UNREACHABLE
         start = InboxPosition(int(client.response("UIDVALIDITY")[1][0] or 0))
         if after is None:
-            return InboxPage([], start, False)
+            return InboxPage([], start, has_more=False)
         # A changed UIDVALIDITY means that the server has renumbered its mails, so start over.
         return _page(client, after if after.validity == start.validity else start)
 
@@ -145,16 +145,16 @@ def _page(client: _Client, after: InboxPosition) -> InboxPage:
     # IMAP expects a date such as 01-Jan-2030.
     since = "-".join(formatdate(time.time() - limits.IMAP_HISTORY_DAYS * 86_400).split()[1:4])
     search_result = client.run_uid_command("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
-    # `*` is always the last mail.
+    # The range `n:*` includes the last mail even if its UID is below n, so filter again.
     new_uids = sorted(uid for uid in map(int, search_result.split()) if uid > after.uid)
-    page = new_uids[: limits.IMAP_MAILS_PER_SESSION]
-    headers = _fetch(client, page, f"[HEADER.FIELDS ({' '.join(REPORT_HEADERS).upper()})]")
-    reports = [uid for uid in page if may_be_report(headers.get(uid, b""))]
-    if len(reports) > limits.IMAP_REPORTS_PER_SESSION:
-        page = reports = reports[: limits.IMAP_REPORTS_PER_SESSION]
-    contents = _fetch(client, reports, f"[]<0.{limits.REPORT_MAX_BYTES}>")
+    page_uids = new_uids[: limits.IMAP_MAILS_PER_SESSION]
+    headers = _fetch(client, page_uids, f"[HEADER.FIELDS ({' '.join(REPORT_HEADERS).upper()})]")
+    report_uids = [uid for uid in page_uids if may_be_report(headers.get(uid, b""))]
+    if len(report_uids) > limits.IMAP_REPORTS_PER_SESSION:
+        page_uids = report_uids = report_uids[: limits.IMAP_REPORTS_PER_SESSION]
+    contents = _fetch(client, report_uids, f"[]<0.{limits.REPORT_MAX_BYTES}>")
     return InboxPage(
-        list(contents.values()), after._replace(uid=max(page, default=after.uid)), page != new_uids
+        list(contents.values()), after._replace(uid=max(page_uids, default=after.uid)), page_uids != new_uids
     )
 
 

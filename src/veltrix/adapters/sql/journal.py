@@ -109,12 +109,12 @@ class SqlJournal:
         deleted = [subject for subject, state in batch.states.items() if state is None]
 
         async def write(run: Run) -> bool:
-            moved = (
+            cursor_update = (
                 run(_MOVE_CURSOR, partition, *after, *before)
                 if before.seq
                 else run(_INSERT_CURSOR, partition, *after)
             )
-            if not await moved:
+            if not await cursor_update:
                 return False
             await _insert(run, _ADD_ROWS, rows)
             await _insert(run, _ADD_TOTALS, totals)
