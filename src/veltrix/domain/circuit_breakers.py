@@ -65,7 +65,7 @@ def succeeded(target: Target, now_ms: int) -> Target:
 def failed(
     target: Target,
     now_ms: int,
-    why: str,
+    reason: str,
     give_up_s: float | None = None,
     pause_max_s: float = limits.BREAKER_PAUSE_MAX_S,
 ) -> Target:
@@ -81,14 +81,14 @@ def failed(
     if target.state is TargetState.OPEN and now_ms < target.blocked_until_ms:
         return replace(target, failures=failures)  # an attempt that began before the breaker opened
     if give_up_s is not None and target.opened and now_ms - target.since_ms >= give_up_s * 1000:
-        return disabled(target, now_ms, f"it has failed for too long; the last time: {why}")
+        return disabled(target, now_ms, f"it has failed for too long; the last time: {reason}")
     # The pause doubles each time the breaker opens. The exponent is capped to avoid an overflow.
     pause_s = min(limits.BREAKER_PAUSE_S * 2.0 ** min(target.opened, 16), pause_max_s)
     return replace(
         target,
         state=TargetState.OPEN,
         since_ms=now_ms if target.state is TargetState.CLOSED else target.since_ms,
-        why=why[: limits.DETAIL_MAX_CHARS],
+        why=reason[: limits.DETAIL_MAX_CHARS],
         failures=failures,
         opened=target.opened + 1,
         blocked_until_ms=now_ms + round(pause_s * 1000),
@@ -112,18 +112,18 @@ def throttled(target: Target, until_ms: int) -> Target:
     return replace(target, blocked_until_ms=until_ms)
 
 
-def disabled(target: Target, now_ms: int, why: str) -> Target:
+def disabled(target: Target, now_ms: int, reason: str) -> Target:
     """Disable a destination that is gone or has failed for too long."""
     if target.state is TargetState.DISABLED:
         return target
     return replace(
-        target, state=TargetState.DISABLED, since_ms=now_ms, why=why[: limits.DETAIL_MAX_CHARS], failures=0
+        target, state=TargetState.DISABLED, since_ms=now_ms, why=reason[: limits.DETAIL_MAX_CHARS], failures=0
     )
 
 
-def disabled_detail(why: str) -> str:
+def disabled_detail(reason: str) -> str:
     """The detail of notices that end because their destination is disabled."""
-    return f"the endpoint is disabled: {why}"
+    return f"the endpoint is disabled: {reason}"
 
 
 def enabled(target: Target, now_ms: int) -> Target:
@@ -132,9 +132,12 @@ def enabled(target: Target, now_ms: int) -> Target:
 
 
 def send_allowance(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) -> int:
-    """How many notices may be sent now. `paced_ms` is the time up to which the rate is used (a token bucket
-    as a single number: the generic cell rate algorithm). PostgreSQL computes the same in
-    `notification.claim`."""
+    """Return how many notices the rate limit allows now, by the generic cell rate algorithm.
+
+    `paced_ms` is the time at which the notices sent so far would have finished at exactly `rate_per_s`. It
+    may run ahead of the clock by `burst` notices. The PostgreSQL function `notification.claim` computes the
+    same.
+    """
     interval_ms = 1000 / rate_per_s
     # Adding 1e-6 keeps a floating-point error from rounding a whole number down.
     return max(0, int((now_ms + burst * interval_ms - max(paced_ms, now_ms)) / interval_ms + 1e-6))

@@ -25,11 +25,11 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     if name.startswith(MOVED):
         code = find_code(spec, name.lstrip(MOVED))
         return code and replace(code, hash=name, uses=None)
-    key, slash, number = name.partition("/")
+    batch_key, slash, number = name.partition("/")
     if not slash:
         return spec.access_code(name)
     for batch in spec.code_batches:
-        if batch.batch == key:
+        if batch.batch == batch_key:
             is_number = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
             if not is_number or int(number) >= batch.count or str(int(number)) != number:
                 return None
@@ -58,26 +58,26 @@ def codes_of_rebooked(registration: Registration) -> list[str]:
 
 def times_used(uses: Mapping[str, int], name: str) -> int:
     """How often a code was used, for active registrations or tickets."""
-    key, slash, number = name.partition("/")
+    batch_key, slash, number = name.partition("/")
     if not slash:
         return uses.get(name, 0)
-    word, bit = divmod(int(number), _BITS)
-    return uses.get(f"{key}/{word}", 0) >> bit & 1
+    bitmap_index, bit = divmod(int(number), _BITS)
+    return uses.get(f"{batch_key}/{bitmap_index}", 0) >> bit & 1
 
 
 def codes_used(uses: Mapping[str, int], batch: str) -> int:
     """How many codes of a batch are used."""
-    return sum(word.bit_count() for name, word in uses.items() if name.startswith(f"{batch}/"))
+    return sum(bitmap.bit_count() for name, bitmap in uses.items() if name.startswith(f"{batch}/"))
 
 
 def count_use(uses: dict[str, int], name: str, change: int) -> None:
     """Count one use more (+1) or less (-1)."""
-    key, slash, number = name.partition("/")
+    batch_key, slash, number = name.partition("/")
     if not slash:
         uses[name] = uses.get(name, 0) + change
         return
-    word, bit = divmod(int(number), _BITS)
-    name = f"{key}/{word}"
+    bitmap_index, bit = divmod(int(number), _BITS)
+    name = f"{batch_key}/{bitmap_index}"
     uses[name] = uses.get(name, 0) | 1 << bit if change > 0 else uses.get(name, 0) & ~(1 << bit)
 
 

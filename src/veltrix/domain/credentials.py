@@ -105,16 +105,18 @@ def _until(until_h: int, *, by_contact: bool) -> bytes:
 def _halves() -> Iterator[tuple[int, int]]:
     """Yield the (mask, factor) steps with which `_encode` spreads 5-bit groups over whole bytes.
 
-    Adding `(value & mask) * factor` shifts the upper half of each lane left, so the factor is 2**shift - 1.
+    A lane is a run of 8, then 4, then 2 bytes, whose data is packed into its low bits. Each step moves the
+    upper half of that data to the lane's upper half. Adding `(value & mask) * factor` does so for all lanes
+    at once, because the factor is 2**shift - 1.
     """
-    size = 8
-    while size > 1:
-        mask = ((1 << size // 2 * 5) - 1) << size // 2 * 5
+    lane_bytes = 8
+    while lane_bytes > 1:
+        mask = ((1 << lane_bytes // 2 * 5) - 1) << lane_bytes // 2 * 5
         yield (
-            sum(mask << lane * size * 8 for lane in range(_GROUPS_MAX * 8 // size)),
-            (1 << size // 2 * 3) - 1,
+            sum(mask << lane * lane_bytes * 8 for lane in range(_GROUPS_MAX * 8 // lane_bytes)),
+            (1 << lane_bytes // 2 * 3) - 1,
         )
-        size //= 2
+        lane_bytes //= 2
 
 
 _GROUPS_MAX: Final = 16
@@ -421,10 +423,10 @@ def _choice(organizer: str, category: str) -> bytes:
 
 
 def _encode(raw: bytes) -> str:
-    """Base32 (RFC 4648) without padding. The standard library takes three times as long.
+    """Encode as Base32 (RFC 4648) without padding. The standard library takes three times as long.
 
-    Each group of five bytes is placed in eight bytes. All its groups of five bits are spread to eight bits
-    each at once, by halves, and then translated.
+    Every five input bytes are padded to eight. Integer arithmetic then moves each 5-bit value into a byte of
+    its own, and a table translates those bytes to letters.
     """
     groups = (len(raw) + 4) // 5
     spread = int.from_bytes(b"\0\0\0".join(_CUTS[groups](raw.ljust(groups * 5, b"\0"))), "big")
@@ -437,11 +439,11 @@ def _encode(raw: bytes) -> str:
 def _decode(text: str, prefix: str, size: int) -> bytes | None:
     """Decode a token into `size` bytes; None unless it is spelled as `_encode` would, in either case."""
     head, body = text[: len(prefix)], text[len(prefix) :]
-    if len(body) != -(-size * 8 // 5) or head.lower() != prefix.lower():
+    if len(body) != (size * 8 + 4) // 5 or head.lower() != prefix.lower():
         return None
     try:
         number = int(body.encode().translate(_DIGITS), 32)
     except ValueError:
         return None
-    spare = -size * 8 % 5  # unused bits of the last letter
-    return None if number & ((1 << spare) - 1) else (number >> spare).to_bytes(size, "big")
+    padding_bits = -size * 8 % 5  # unused bits of the last letter
+    return None if number & ((1 << padding_bits) - 1) else (number >> padding_bits).to_bytes(size, "big")

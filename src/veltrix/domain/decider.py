@@ -121,8 +121,8 @@ def corrected_time(previous_ms: int, append_ms: int, stamp_ms: int | None, ledge
     """
     if stamp_ms is None or min(append_ms, stamp_ms, ledger_ms) < 0:
         return previous_ms
-    middle_ms = sorted((append_ms, stamp_ms, ledger_ms))[1]
-    return previous_ms if 0 <= previous_ms - middle_ms <= limits.TIME_BACK_MIN_MS else middle_ms
+    median_ms = sorted((append_ms, stamp_ms, ledger_ms))[1]
+    return previous_ms if 0 <= previous_ms - median_ms <= limits.TIME_BACK_MIN_MS else median_ms
 
 
 def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int) -> Judgement:
@@ -135,13 +135,13 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     rules = RULES.get(rules_version)
     step = None if rules is None else rules.steps.get(type(envelope.body))
     if step is None and rules is not None:
-        # Processes with these rules could not read this command, and refused it as one of an unknown version.
+        # Refuse the command as the release with these rules did, so that a replay gives the same result.
         return refuse_record(state, offset, Refusal.UNKNOWN_VERSION, f"kind {envelope.kind!r} is unknown")
     if rules_version < NEWEST_RULES:
         envelope = _as_read_by(rules_version, envelope)
     now_ms = log_time(state.log_time_ms, append_ms, envelope.stamp_ms)
-    if (before := state.decided.get(envelope.id)) is not None:
-        decision = _duplicate_decision(state, envelope, offset, now_ms, before)
+    if (original := state.decided.get(envelope.id)) is not None:
+        decision = _duplicate_decision(state, envelope, offset, now_ms, original)
         _advance(state, offset, now_ms)
         return Judgement(decision, [])
     if rules is None or step is None:
@@ -154,10 +154,10 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     ):
         event = None  # for this organizer, events of others do not exist
     max_promotions = rules.limits.PROMOTIONS_PER_DECISION
-    due = _promote(rules, state, event, now_ms, max_promotions, offering=False)
-    remaining = max_promotions - len(due)
+    prior_facts = _promote(rules, state, event, now_ms, max_promotions, offering=False)
+    remaining = max_promotions - len(prior_facts)
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
-        due += _decide_preceding(rules, state, event, envelope, offset, now_ms)
+        prior_facts += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     decided = _decide(step, state, event, envelope, offset, now_ms)
     # whether to offer free seats to the waitlist
     offering = isinstance(envelope.body, ContinuePromotions)
@@ -165,26 +165,26 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         _apply(rules, state, event, fact, now_ms)
         offering = offering or fact.kind in FREEING
     while decided.then is not None:  # a follow-up step that needs the facts applied so far
-        following = decided.then()
-        for fact in following.facts:
+        follow_up = decided.then()
+        for fact in follow_up.facts:
             _apply(rules, state, event, fact, now_ms)
-        decided = Decided(decided.facts + following.facts, decided.refusal, decided.detail, following.then)
-    seated = _promote(rules, state, event, now_ms, remaining, offering=True) if offering else []
-    facts = [*due, *decided.facts, *seated]
+        decided = Decided(decided.facts + follow_up.facts, decided.refusal, decided.detail, follow_up.then)
+    promoted = _promote(rules, state, event, now_ms, remaining, offering=True) if offering else []
+    facts = [*prior_facts, *decided.facts, *promoted]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
     decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, decided)
     if facts:
         decision.facts, decision.first_seq = len(facts), state.next_seq
         if decided.facts:
-            decision.own_seq = state.next_seq + len(due)
+            decision.own_seq = state.next_seq + len(prior_facts)
         state.next_seq += len(facts)
     state.decided[envelope.id] = decision
     _advance(state, offset, now_ms)
-    more = event is not None and (
-        (len(seated) == remaining and _can_promote(state, event, now_ms, offering=offering))
+    is_unfinished = event is not None and (
+        (len(promoted) == remaining and _can_promote(state, event, now_ms, offering=offering))
         or is_drawing(event.event, now_ms)
     )
-    return Judgement(decision, facts, more)
+    return Judgement(decision, facts, is_unfinished)
 
 
 def refuse_record(
@@ -252,7 +252,9 @@ def _decide_preceding(
     """
     facts: list[Fact] = []
     for command in rules.preceding(event, envelope.body) if rules.preceding else ():
-        context = Context(state, event, envelope, arrival_number(state.generation, offset), now_ms, False)
+        context = Context(
+            state, event, envelope, arrival_number(state.generation, offset), now_ms, by_registrant=False
+        )
         for fact in rules.steps[type(command)](context, command).facts:
             _apply(rules, state, event, fact, now_ms)
             facts.append(fact)
@@ -281,8 +283,8 @@ def _first_decision(
     """Build the decision for a command seen for the first time. The caller adds the fact sequence numbers."""
     body, first_fact = envelope.body, decided.facts[0] if decided.facts else None
     if decided.refusal is None:
-        box = getattr(body, "box", None)
-        key_id = None if box is None else box.key_id
+        payload = getattr(body, "box", None)
+        key_id = None if payload is None else payload.key_id
     else:
         key_id = unused_keys(envelope)
     if type(body) is AttributeKey and decided.refusal is None:
@@ -291,9 +293,9 @@ def _first_decision(
         subject = getattr(body, "registration", "") or envelope.event
     elif first_fact.registration is not None:
         subject = first_fact.registration.id
-        second = decided.facts[min(1, len(decided.facts) - 1)]
-        if second.kind is FactKind.REGISTRATION_RECEIVED and second.registration is not None:
-            subject = second.registration.id  # lets the ledger find the recipient's new registration
+        second_fact = decided.facts[min(1, len(decided.facts) - 1)]
+        if second_fact.kind is FactKind.REGISTRATION_RECEIVED and second_fact.registration is not None:
+            subject = second_fact.registration.id  # lets the ledger find the recipient's new registration
     else:
         subject = first_fact.event
     return Decision(  # positional arguments take half the time, and every command gets a decision
@@ -316,14 +318,14 @@ def _first_decision(
 
 
 def _duplicate_decision(
-    state: PartitionState, envelope: Envelope, offset: int, now_ms: int, before: Decision
+    state: PartitionState, envelope: Envelope, offset: int, now_ms: int, original: Decision
 ) -> Decision:
-    """Build the decision for a command id that was already decided as `before`."""
-    is_same_request = before.fingerprint == envelope.fingerprint
+    """Build the decision for a command id that was already decided as `original`."""
+    is_same_request = original.fingerprint == envelope.fingerprint
     key_id = unused_keys(envelope)
     if (
         key_id is not None
-        and key_id.partition(KEY_SEPARATOR)[0] == (before.key_id or "").partition(KEY_SEPARATOR)[0]
+        and key_id.partition(KEY_SEPARATOR)[0] == (original.key_id or "").partition(KEY_SEPARATOR)[0]
     ):
         key_id = None  # the same record, appended twice: its key is in use and belongs to the first decision
     return Decision(
@@ -335,12 +337,12 @@ def _duplicate_decision(
         command=envelope.id,
         kind=envelope.kind,
         organizer=envelope.organizer,
-        event=envelope.event or before.event,
-        subject=before.subject,
+        event=envelope.event or original.event,
+        subject=original.subject,
         person=envelope.person,
         key_id=key_id,
         fingerprint=envelope.fingerprint,
-        original=before.offset,
+        original=original.offset,
     )
 
 
@@ -384,7 +386,7 @@ def _promote(
         if not rules.promotes_in_rounds or len(promoted) == limit:
             event.settled = False
             return promoted
-        # Parties with a seat now wait for their add-ons, so there is another round.
+        # The promoted orders may still be waitlisted for add-ons, so run another round.
     event.settled = True
     return promoted
 

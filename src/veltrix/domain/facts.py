@@ -150,7 +150,7 @@ MAILBOX_VERIFIED: Final = "mailbox_verified"
 verified after its draw is confirmed, held or waitlisted."""
 
 SUSPICIOUS: Final = "suspicious"
-"""The reason of a cancellation of one of many unpaid orders of a network or mailbox."""
+"""The reason of cancelling an order because its IP network or mailbox has many unpaid orders."""
 
 OPEN_APPLICATIONS: Final = "open_applications"
 """The reason of an event's end, if some applications were never decided."""
@@ -198,7 +198,7 @@ REFUND: Final = "refund"
 """The reason of a payment fact that records a completed or pending refund."""
 
 MISTAKEN: Final = "mistaken"
-"""The reason of a recorded payment that takes back what was recorded by mistake."""
+"""The reason of a payment fact that reverses a payment recorded by mistake."""
 
 DATE_CHANGED: Final = "date_changed"
 """The reason of changes caused by a rebooking, or made to several occurrences at once.
@@ -273,7 +273,7 @@ AFTER_RESTORE: Final = "after_restore"
 to no notice."""
 
 PASSED_ON: Final = "passed_on"
-"""The reason of a payment that was for a ticket which its sender had passed on. It leads to no notice."""
+"""The reason of a payment for a ticket that the payer had already transferred. It leads to no notice."""
 
 
 @dataclass(frozen=True, slots=True)

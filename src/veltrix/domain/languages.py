@@ -38,6 +38,7 @@ def tag_of(text: str) -> str | None:
 def spelled(tag: str) -> str:
     """A tag in its recommended spelling (RFC 5646, 2.1.1): `zh-Hant-TW`."""
     language, *rest = tag.replace("_", "-").lower().split("-")
+    # Two-letter subtags are regions, and four-letter subtags are scripts.
     return "-".join([language, *({2: part.upper(), 4: part.title()}.get(len(part), part) for part in rest)])
 
 
@@ -65,7 +66,7 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
         offered_parts = _parts(tag)
         if offered_parts[0] != parts[0]:
             continue
-        shared = next(
+        common_length = next(
             (
                 index
                 for index, (part, other) in enumerate(zip(parts, offered_parts, strict=False))
@@ -73,7 +74,8 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
             ),
             min(len(parts), len(offered_parts)),
         )
-        score = _script(parts) == _script(offered_parts), shared == len(offered_parts), shared
+        # Prefer the same script, then a tag that is a prefix of `wanted`, then the most subtags in common.
+        score = _script(parts) == _script(offered_parts), common_length == len(offered_parts), common_length
         if score > best_score:
             best, best_score = tag, score
     return best

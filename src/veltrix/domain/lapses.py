@@ -38,8 +38,8 @@ class Lapses:
     def ticket_until_ms(self, order: Registration, item: Ticket, channel: SalesChannel) -> int:
         """Return when a ticket or add-on lapses.
 
-        An add-on without a slot lapses with its ticket's days, and a ticket for appointments with the last
-        appointment.
+        An add-on without a slot lapses when its ticket's days are over. A ticket that is valid only for the
+        slots of its add-ons (appointments) lapses with the last of those slots.
         """
         until_ms = self.offered_until_ms(item.kind, channel)
         if item.addon:
@@ -78,7 +78,8 @@ class Lapses:
         if self._queue is None:
             self._queue = sorted(filter(None, map(self._queue_entry, orders.values())))
         while self._queue and self._queue[0][0] <= now_ms:
-            order = orders.get(self._queue[0][2])
+            _, _, order_id = self._queue[0]
+            order = orders.get(order_id)
             if self._queue_entry(order) == self._queue[0]:
                 return order
             heappop(self._queue)

@@ -46,7 +46,7 @@ STREAM_RESUME_FACTS_MAX: Final = 20_000
 RATE_PER_ADDRESS_PER_S: Final = 10_000
 RATE_BURST_PER_ADDRESS: Final = 50_000
 RATE_ADDRESSES_MAX: Final = 100_000
-EARLIER_SCANNED: Final = 20
+EARLIER_SCANNED: Final = 20  # a contact's earlier requests that one query scans
 CODE_GUESSES_MAX: Final = 20  # wrong access codes per IP address and event
 CODE_GUESS_S: Final = 30.0  # the wait for each further guess
 LISTEN_BACKLOG: Final = 16_384
@@ -497,7 +497,7 @@ NEWEST_RULES: Final = 13  # repeats decider.py, so that settings need not import
 SEARCH_TEXT_MAX_CHARS: Final = 200
 MANUAL_SEARCH_WORDS_MAX: Final = 8
 MANUAL_SEARCH_HITS_MAX: Final = 12
-ANSWERS_LOOK_S: Final = 3_600.0  # how often to look for events whose answers are to be deleted
+ANSWERS_LOOK_S: Final = 3_600.0  # between scans for answers that are due for deletion
 ANSWERS_KEPT_DAYS_MAX: Final = 3_650
 RETURNING_UNTIL_MAX_H: Final = 8_760
 REFUND_STEPS_MAX: Final = 5
@@ -647,7 +647,7 @@ SPREADSHEET_HEADER_ROWS_MAX: Final = 30  # the column names are searched in thes
 # -- badges, lists and tickets as PDF -------------------------------------------------------------
 PRINTED_MAX: Final = 100_000  # badges, or people on a list
 BADGES_TOGETHER: Final = 500  # badges typeset at once; longer files are sent in parts
-LISTED_TOGETHER: Final = 2_500
+LISTED_TOGETHER: Final = 2_500  # people on an attendance list who are typeset at once
 TICKET_FILES_AT_ONCE: Final = 20  # concurrent downloads of ticket PDFs
 LABELS_SKIPPED_MAX: Final = 100
 CERTIFICATE_MAX_CHARS: Final = 2_000
@@ -969,7 +969,7 @@ def check_relations() -> None:
     assert UNDECIDED_SHARE_ONE_EVENT < UNDECIDED_SHARE_REGISTRATIONS < 1.0
     assert PAGE_DEFAULT_ROWS <= PAGE_MAX_ROWS
     assert SPANS_EXPORT_MAX <= SPANS_QUEUE_MAX
-    assert HOT_EVENTS_SHOWN <= HOT_EVENTS_MAX // 2, "what is shown survives when room is made"
+    assert HOT_EVENTS_SHOWN <= HOT_EVENTS_MAX // 2, "eviction must keep the shown events"
     assert HELD_REQUESTS_MAX <= UNDECIDED_MAX
     assert KEEP_GRANT_S < STANDSTILL_S, "a failover of the ledger is no standstill"
     assert 2 * TEMPLATE_MAX_CHARS + TEMPLATE_SUBJECT_MAX_CHARS < BODY_MAX_BYTES, "a template fits a request"

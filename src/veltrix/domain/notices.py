@@ -214,7 +214,10 @@ _ABOUT_DAY: Final = {
 
 
 def addressees(fact: Fact) -> list[Addressee]:
-    """Return the holders to notify of this fact, without duplicates and excluding event-wide notices."""
+    """Return the holders to notify of this fact, without duplicates and excluding event-wide notices.
+
+    A new invoice is sent to the contact even if the fact causes no other notice.
+    """
     registration = fact.registration
     if registration is None:
         return []
@@ -224,9 +227,7 @@ def addressees(fact: Fact) -> list[Addressee]:
     if _wrote_invoice(registration) and all(
         addressee.key_id != registration.box.key_id for addressee in recipients
     ):
-        return _deduplicate(
-            [*recipients, _contact(NoticeKind.INVOICE, registration)]
-        )  # even if the fact is silent
+        return _deduplicate([*recipients, _contact(NoticeKind.INVOICE, registration)])
     return recipients
 
 
@@ -286,24 +287,24 @@ def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
     Return None if the money only moved between tickets. A refund owed through a payment provider is not
     announced, because the refund and its own notice follow at once.
     """
-    pots, announced_minor = Counter[Pot](), 0
+    change_by_pot, announced_minor = Counter[Pot](), 0
     for entry in entries:
         for pot, change_minor in ((entry.from_pot, -entry.amount_minor), (entry.to_pot, entry.amount_minor)):
-            pots[pot] += change_minor
+            change_by_pot[pot] += change_minor
             if pot in _OWED_POTS and entry.source is not MoneySource.PROVIDER:
                 announced_minor += change_minor
-    kinds, owed_minor = {entry.kind for entry in entries}, sum(pots[pot] for pot in _OWED_POTS)
-    notices = (
+    kinds, owed_minor = {entry.kind for entry in entries}, sum(change_by_pot[pot] for pot in _OWED_POTS)
+    notices_by_priority = (
         (NoticeKind.REFUNDED, EntryKind.REFUND in kinds),
         (NoticeKind.REFUND_OWED, announced_minor > 0),
         (NoticeKind.PAYMENT_RECORDED, EntryKind.PAYMENT in kinds),
         (NoticeKind.PAYMENT_TAKEN_BACK, EntryKind.REVERSAL in kinds),
-        (NoticeKind.REFUND_UNDECIDED, pots[Pot.UNDECIDED] > 0),
+        (NoticeKind.REFUND_UNDECIDED, change_by_pot[Pot.UNDECIDED] > 0),
         (None, owed_minor > 0),
-        (NoticeKind.MONEY_KEPT, pots[Pot.FEE] > 0),
-        (NoticeKind.REFUND_CANCELLED, owed_minor + pots[Pot.UNDECIDED] < 0),
+        (NoticeKind.MONEY_KEPT, change_by_pot[Pot.FEE] > 0),
+        (NoticeKind.REFUND_CANCELLED, owed_minor + change_by_pot[Pot.UNDECIDED] < 0),
     )
-    return next((kind for kind, applies in notices if applies), None)
+    return next((kind for kind, applies in notices_by_priority if applies), None)
 
 
 def _is_others_payment(fact: Fact, account: Account) -> bool:
@@ -351,7 +352,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         return _deduplicate(_attendees(fact, registration))
     if fact.reason in _RESEND_REASONS:
         return _resend_addressees(fact, registration)
-    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # by the link of that ticket
+    if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # edited via a ticket link
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
             _attendee(kind, registration, ticket)
@@ -375,14 +376,16 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
 
 def _resend_addressees(fact: Fact, registration: Registration) -> list[Addressee]:
     if registration.status not in ACTIVE:
-        return []  # it has no tickets; the job of the correction mails the link
+        return []  # no tickets to resend; the address correction job mails the new link
     attendees = [_attendee(NoticeKind.TICKET, registration, ticket) for ticket in with_new_codes(fact)]
     return _deduplicate([_contact(_STATUS_NOTICES[registration.status], registration), *attendees])
 
 
 def with_new_codes(fact: Fact) -> list[Ticket]:
-    """The tickets of attendees with their own data that got new codes, because this fact corrected the
-    contact's address."""
+    """Return the tickets that got new codes because this fact corrected the contact's address.
+
+    Only tickets whose attendees have their own data are included.
+    """
     if fact.reason != ADDRESS_CORRECTED or fact.previous is None or fact.registration is None:
         return []
     pairs = zip(fact.previous.seats, fact.registration.seats, strict=True)
@@ -463,7 +466,7 @@ def existed_at_change(registration: Registration, changed: NumberedFact) -> bool
     """Whether a registration existed when this fact changed the event. People who registered later already
     saw the changed event and need no notice. An approval or a draw may have changed its arrival."""
     arrival = registration.entry.arrival if registration.entry else registration.arrival
-    _, offset = split_arrival(arrival)  # log time may have gone back in between
+    _, offset = split_arrival(arrival)  # compare offsets, because log time can be set back
     had_applied = registration.approved and registration.decided_ms <= changed.log_time_ms
     if offset > changed.offset and not had_applied:
         return False
@@ -498,8 +501,10 @@ def drawn_place(registration: Registration) -> int:
 
 
 def result_delay_ms(fact: Fact) -> int:
-    """How long the notices of an entry that the draw has waitlisted wait. Mail is sent in the order in which
-    it is due, so spreading them leaves room for the mail of other events."""
+    """Return the delay for notifying an entry that the draw has waitlisted, which grows with its rank.
+
+    Mail is sent in order of due time, so spreading these notices out leaves room for other events' mail.
+    """
     if fact.kind is not FactKind.REGISTRATION_WAITLISTED or fact.reason != DRAWN or fact.registration is None:
         return 0
     return drawn_place(fact.registration) * limits.DRAW_RESULT_GAP_MS
@@ -519,7 +524,7 @@ def payment_reminder_ms(registration: Registration, spec: EventSpec) -> int | No
     days = limits.APPROVAL_REMINDER_DAYS
     if awaits_transfer(registration):
         days = spec.payment.transfer.remind_days if spec.payment and spec.payment.transfer else 0
-    assert registration.hold_deadline_ms is not None, "it is held until it is paid"
+    assert registration.hold_deadline_ms is not None, "an order that awaits payment has a deadline"
     return min(registration.hold_deadline_ms, spec.ends_ms()) - days * limits.DAY_MS if days else None
 
 
@@ -532,7 +537,7 @@ def has_days_to_pay(registration: Registration) -> bool:
 
 
 def awaits_transfer(registration: Registration) -> bool:
-    """Whether places are held until a bank transfer arrives."""
+    """Whether seats are held until a bank transfer arrives."""
     payment = registration.payment
     return (
         payment is not UNSET
@@ -621,9 +626,9 @@ def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
         yield _contact(NoticeKind.RECEIVED, after)
         if before is not None:
             yield _contact(NoticeKind.HANDED_OVER, before)
-            keep = {ticket.number for ticket in after.seats if ticket.box is not None}
+            retained_numbers = {ticket.number for ticket in after.seats if ticket.box is not None}
             for ticket in before.seats:
-                if ticket.active and ticket.box is not None and ticket.number not in keep:
+                if ticket.active and ticket.box is not None and ticket.number not in retained_numbers:
                     yield _attendee(NoticeKind.TICKET_WITHDRAWN, before, ticket)
         return
     for ticket in after.seats:
@@ -652,13 +657,13 @@ def _has_new_invoice(registration: Registration, order: str) -> bool:
 
 def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     """Yield the attendees with their own data whose ticket or add-on the fact concerns."""
-    concerned = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
+    fact_ticket = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
     ticket = fact.seat
-    if concerned is not None and concerned.addon is not UNSET:
-        kind, ticket = _ADDON_NOTICES.get(fact.kind), concerned.addon.ticket
+    if fact_ticket is not None and fact_ticket.addon is not UNSET:
+        kind, ticket = _ADDON_NOTICES.get(fact.kind), fact_ticket.addon.ticket
     else:
         kind = _ATTENDEE_NOTICES.get(fact.kind)
-    # A hold lasts minutes while the contact decides or pays online. Guests hear of what is confirmed.
+    # A hold lasts minutes while the contact decides or pays online. Attendees are not told of it.
     payment = registration.payment
     is_brief_hold = (payment is UNSET or payment.method is PaymentMethod.ONLINE) and (
         registration.status is RegistrationStatus.HELD or fact.kind in _HOLD_ENDED

@@ -1,7 +1,6 @@
 """Converts an event to settings form fields, and submitted fields to a merge patch.
 
-The API replaces lists as a whole, so a patch resends unchanged entries. `Patch.places` maps JSON pointers to
-form fields, so that errors appear at the right input.
+The API replaces lists as a whole, so a patch resends unchanged entries.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ _KEPT_DAYS: Final = 30
 
 
 class Patch(NamedTuple):
-    """A merge patch for an event. `places` maps JSON pointers to the names of form fields."""
+    """A merge patch for an event, with the form field that shows the API's errors for each JSON pointer."""
 
     body: dict[str, Any]
     places: Mapping[str, str]
@@ -95,17 +94,20 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
     }
 
 
-def patch_of(fields: Fields, event: _EVENT, offered: tuple[str, ...]) -> Patch:
-    """Return a patch with only the changed settings. `offered` are the organizer's languages."""
-    submitted, unchanged = _parse_all(fields, event), _parse_all(fields_of(event, offered), event).body
+def patch_of(fields: Fields, event: _EVENT, organizer_languages: tuple[str, ...]) -> Patch:
+    """Return a patch with only the changed settings."""
+    submitted, unchanged = (
+        _parse_all(fields, event),
+        _parse_all(fields_of(event, organizer_languages), event).body,
+    )
     changes = {name: value for name, value in submitted.body.items() if unchanged.get(name, ...) != value}
     return Patch(changes, submitted.places)
 
 
 def _parse_all(fields: Fields, event: _EVENT) -> Patch:
     body = {name: _setting_value(setting, fields.get(name, "")) for name, setting in SETTINGS.items()}
-    places: dict[str, str] = {}
-    for part in (
+    field_by_pointer: dict[str, str] = {}
+    for parse_section in (
         question_rows.questions,
         programme_rows.items,
         _parse_details,
@@ -114,10 +116,10 @@ def _parse_all(fields: Fields, event: _EVENT) -> Patch:
         _parse_payment,
         _parse_unpaid_limit,
     ):
-        part_body, part_places = part(fields, event)
-        body |= part_body
-        places |= part_places
-    return Patch(body, places)
+        section_body, section_fields = parse_section(fields, event)
+        body |= section_body
+        field_by_pointer |= section_fields
+    return Patch(body, field_by_pointer)
 
 
 def _parse_details(fields: Fields, event: _EVENT) -> Patch:
@@ -166,8 +168,12 @@ def _parse_rules(fields: Fields, event: _EVENT) -> Patch:
         ],
         "answers_kept_days": parse_count(fields.get("kept_days", "")) if fields.get("delete") else None,
     }
-    places = {"/windows/0/opens_at": "opens", "/windows/0": "closes", "/answers_kept_days": "kept_days"}
-    return Patch(body, places)
+    field_by_pointer = {
+        "/windows/0/opens_at": "opens",
+        "/windows/0": "closes",
+        "/answers_kept_days": "kept_days",
+    }
+    return Patch(body, field_by_pointer)
 
 
 def _winners_days(event: _EVENT) -> int:
@@ -188,8 +194,8 @@ def _parse_draw(fields: Fields, event: _EVENT) -> Patch:
         "beacon": bool(fields.get("draw_beacon")),
         "payment_days": parse_count(fields.get("draw_payment_days", "").strip() or str(_winners_days(event))),
     }
-    places = {"/draw/closes_at": "draw_closes", "/draw/payment_days": "draw_payment_days"}
-    return Patch({"draw": draw if fields.get("draw") else None}, places)
+    field_by_pointer = {"/draw/closes_at": "draw_closes", "/draw/payment_days": "draw_payment_days"}
+    return Patch({"draw": draw if fields.get("draw") else None}, field_by_pointer)
 
 
 def _parse_payment(fields: Fields, event: _EVENT) -> Patch:
@@ -203,8 +209,8 @@ def _parse_payment(fields: Fields, event: _EVENT) -> Patch:
     methods = {"transfer": transfer, "online": online}
     methods |= {name: bool(fields.get(name)) for name in ("at_door", "cash_at_door")}
     body = current | methods if any(map(fields.get, WAYS_TO_PAY)) else None
-    places = {f"/payment/transfer/{name}": name for name in (*account, *_DAYS)}
-    return Patch({"payment": body}, places | {f"/payment/online/{name}": name for name in _HOLDS})
+    field_by_pointer = {f"/payment/transfer/{name}": name for name in (*account, *_DAYS)}
+    return Patch({"payment": body}, field_by_pointer | {f"/payment/online/{name}": name for name in _HOLDS})
 
 
 def _parse_unpaid_limit(fields: Fields, event: _EVENT) -> Patch:

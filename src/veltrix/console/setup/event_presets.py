@@ -18,7 +18,7 @@ _FULL_PERCENT: Final = 100
 
 
 class PresetTicketType(NamedTuple):
-    """A preset ticket type. `share` is its percentage of the regular price."""
+    """A preset ticket type, whose price is a percentage of the regular price."""
 
     key: str
     share: int = _FULL_PERCENT
@@ -34,7 +34,7 @@ class Question(NamedTuple):
 
 
 class Kind(NamedTuple):
-    """A preset for a kind of event. `hours` is its default duration, and `rules` are further settings."""
+    """The default values for one kind of event, such as a conference. `hours` is the event's duration."""
 
     hours: int
     seats: int
@@ -46,25 +46,25 @@ class Kind(NamedTuple):
 _WAITLIST: Final = {"waitlist": {"size": 100}}
 _DIET: Final = Question("diet", "choice", ("everything", "vegetarian", "vegan"), per_ticket=True)
 _EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "much"), per_ticket=True)
-_TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", 50))
+_TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", share=50))
 
 KINDS: Final[Mapping[str, Kind]] = {
-    "free": Kind(3, 50, rules=_WAITLIST),
-    "other": Kind(3, 100, rules=_WAITLIST),
-    "meetup": Kind(3, 50, rules=_WAITLIST),
-    "talk": Kind(2, 100, _TWO_PRICES, rules=_WAITLIST),
+    "free": Kind(hours=3, seats=50, rules=_WAITLIST),
+    "other": Kind(hours=3, seats=100, rules=_WAITLIST),
+    "meetup": Kind(hours=3, seats=50, rules=_WAITLIST),
+    "talk": Kind(hours=2, seats=100, tickets=_TWO_PRICES, rules=_WAITLIST),
     "conference": Kind(
-        9,
-        200,
-        (PresetTicketType("early", 80), PresetTicketType("regular"), PresetTicketType("reduced", 50)),
-        (Question("company"), _DIET),
+        hours=9,
+        seats=200,
+        tickets=(PresetTicketType("early", share=80), *_TWO_PRICES),
+        questions=(Question("company"), _DIET),
         rules=_WAITLIST,
     ),
-    "concert": Kind(3, 200, _TWO_PRICES, rules={"returning": False}),
-    "course": Kind(2, 12, questions=(Question("phone", "phone"), _EXPERIENCE), rules=_WAITLIST),
-    "appointments": Kind(3, 1),
-    "performances": Kind(3, 100, (PresetTicketType("regular"),), rules=_WAITLIST),
-    "tours": Kind(2, 15, rules=_WAITLIST),
+    "concert": Kind(hours=3, seats=200, tickets=_TWO_PRICES, rules={"returning": False}),
+    "course": Kind(hours=2, seats=12, questions=(Question("phone", "phone"), _EXPERIENCE), rules=_WAITLIST),
+    "appointments": Kind(hours=3, seats=1),
+    "performances": Kind(hours=3, seats=100, tickets=(PresetTicketType("regular"),), rules=_WAITLIST),
+    "tours": Kind(hours=2, seats=15, rules=_WAITLIST),
 }
 OFFERED: Final = ("free", "other", "conference")
 """The presets offered for a single event.
@@ -84,12 +84,12 @@ def preset_settings(
     `price` is the regular price, and `early_until` the end of the early price, if any. The first language is
     the default.
     """
-    kind = KINDS[name]
+    preset = KINDS[name]
     return {
         "pools": [{"key": "all", "capacity": seats}],
-        "categories": _tickets(kind, languages, price, early_until),
-        "form": {"questions": [_question(question, languages) for question in kind.questions]},
-        **kind.rules,
+        "categories": _tickets(preset, languages, price, early_until),
+        "form": {"questions": [_question(question, languages) for question in preset.questions]},
+        **preset.rules,
     }
 
 
@@ -104,9 +104,13 @@ def kept_translations(before: Mapping[str, Any], text: str) -> dict[str, str]:
 
     If the text changes, preset translations are dropped, because they no longer match it.
     """
-    main = before["default"]
-    others = {language: translation for language, translation in before["values"].items() if language != main}
-    if text == before["values"][main]:
+    default_language = before["default"]
+    others = {
+        language: translation
+        for language, translation in before["values"].items()
+        if language != default_language
+    }
+    if text == before["values"][default_language]:
         return others
     return {
         language: translation
@@ -122,14 +126,14 @@ def _preset_texts(language: str) -> frozenset[str]:
 
 
 def _tickets(
-    kind: Kind, languages: Sequence[str], price: Mapping[str, Any], early_until: str | None
+    event_preset: Kind, languages: Sequence[str], price: Mapping[str, Any], early_until: str | None
 ) -> list[dict[str, Any]]:
     """Build the preset's ticket types with their prices. A free event gets a single ticket type."""
-    minor, currency = price["amount_minor"], price["currency"]
-    is_free = not isinstance(minor, int) or not minor
+    regular_minor, currency = price["amount_minor"], price["currency"]
+    is_free = not isinstance(regular_minor, int) or not regular_minor
     ticket_types: list[dict[str, Any]] = []
-    for preset in (PresetTicketType("ticket"),) if is_free else kind.tickets:
-        price_minor = minor if is_free else _price_share(minor, preset.share, currency)
+    for preset in (PresetTicketType("ticket"),) if is_free else event_preset.tickets:
+        price_minor = regular_minor if is_free else _price_share(regular_minor, preset.share, currency)
         ticket_type: dict[str, Any] = {"key": preset.key, "pools": ["all"]}
         ticket_type |= {"title": standard_text(languages, "event_tickets", preset.key)}
         ticket_type |= {"price": {"amount_minor": price_minor, "currency": currency}}
@@ -143,13 +147,10 @@ def _tickets(
     return ticket_types
 
 
-def _price_share(minor: int, share: int, currency: str) -> int:
-    """Return `share` percent of a price.
-
-    A reduced price is rounded down to whole units, unless that gives 0.
-    """
-    part, unit = minor * share // 100, 10 ** MINOR_DIGITS.get(currency, 2)
-    return minor if share == _FULL_PERCENT else part // unit * unit or part
+def _price_share(price_minor: int, percent: int, currency: str) -> int:
+    """Return `percent` of a price, rounding a reduced price down to whole units unless that gives 0."""
+    scaled_minor, unit = price_minor * percent // 100, 10 ** MINOR_DIGITS.get(currency, 2)
+    return price_minor if percent == _FULL_PERCENT else scaled_minor // unit * unit or scaled_minor
 
 
 def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:

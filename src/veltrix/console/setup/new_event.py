@@ -1,6 +1,6 @@
 """Parses the fields shared by the console's forms for creating and copying an event, and creates it.
 
-The field `kind` selects a preset from `KINDS`, which supplies defaults such as capacity and duration.
+The field `kind` selects a preset from `PRESETS`, which supplies defaults such as capacity and duration.
 """
 
 from __future__ import annotations
@@ -28,12 +28,16 @@ WAYS_TO_PAY: Final = ("online", "transfer", "at_door")
 ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
 
 
-async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
+async def create(visitor: Visitor, body: dict[str, Any], idempotency_key: str) -> str:
     """Create an event and return its id, numbering the slug if it is taken. Raises `Problem`."""
     slug = body["slug"]
     for number in range(2, _SLUG_SUFFIX_LIMIT):
         try:
-            return (await visitor.api.call(EventOut, "POST", "/v1/events", body, key=f"{key}/{number}")).id
+            return (
+                await visitor.api.call(
+                    EventOut, "POST", "/v1/events", body, key=f"{idempotency_key}/{number}"
+                )
+            ).id
         except Problem as problem:
             if problem.code != "slug_taken":
                 raise
@@ -41,17 +45,17 @@ async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
     raise Problem("slug_taken")
 
 
-def validate_basics(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
+def validate_basics(fields: Fields, messages: Mapping[str, Any]) -> dict[str, str]:
     """Return error messages by field for a missing title, time or payment method."""
     times, faults = times_of(fields), {}
     if not fields.get("title", "").strip():
-        faults["title"] = words["needs_title"]
+        faults["title"] = messages["needs_title"]
     if not all(times.values()):
-        faults["begins"] = words["needs_begin"]
+        faults["begins"] = messages["needs_begin"]
     elif times["ends_at"] <= times["starts_at"]:
-        faults["ends"] = words["ends_before"]
+        faults["ends"] = messages["ends_before"]
     if _price(fields)["amount_minor"] and not any(map(fields.get, WAYS_TO_PAY)):
-        faults["pay"] = words["needs_pay"]
+        faults["pay"] = messages["needs_pay"]
     return faults
 
 
@@ -59,10 +63,10 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
     """Build the API request body that creates an event from the submitted form."""
     title, price = fields.get("title", ""), _price(fields)
     languages = languages_of(fields)
-    kind = fields["kind"] if fields.get("kind") in KINDS else USUAL
+    preset_name = fields["kind"] if fields.get("kind") in KINDS else USUAL
     times, zone = times_of(fields), fields.get("time_zone", "")
     is_online = fields.get("join_url", "").strip() and not fields.get("venue", "").strip()
-    default_seats = limits.ONLINE_SEATS if is_online else KINDS[kind].seats
+    default_seats = limits.ONLINE_SEATS if is_online else KINDS[preset_name].seats
     seats = parse_count(fields["seats"]) if fields.get("seats", "").strip() else default_seats
     body: dict[str, Any] = {
         "slug": short_name(title) or "event",
@@ -70,7 +74,7 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
         "time_zone": zone,
         "languages": languages,
         **times,
-        **preset_settings(kind, languages, seats, price, _early_until(times["starts_at"], zone, now)),
+        **preset_settings(preset_name, languages, seats, price, _early_until(times["starts_at"], zone, now)),
     }
     if fields.get("venue", "").strip():
         body["venue"] = {"default": languages[0], "values": {languages[0]: fields["venue"].strip()}}
@@ -93,7 +97,6 @@ def _price(fields: Fields) -> dict[str, Any]:
 
 
 def payment_of(fields: Fields) -> dict[str, Any]:
-    """Parse the payment methods."""
     transfer = None
     if fields.get("transfer"):
         transfer = {name: fields.get(name, "").strip() for name in ACCOUNT_FIELDS}
@@ -116,8 +119,8 @@ def times_of(fields: Fields) -> dict[str, str]:
     begins, ends = fields.get("begins", ""), fields.get("ends", "")
     with suppress(ValueError, OverflowError, TypeError):
         start = datetime.fromisoformat(begins)
-        kind = KINDS.get(fields.get("kind", ""), KINDS[USUAL])
-        end = datetime.fromisoformat(ends) if ends else start + timedelta(hours=kind.hours)
+        preset = KINDS.get(fields.get("kind", ""), KINDS[USUAL])
+        end = datetime.fromisoformat(ends) if ends else start + timedelta(hours=preset.hours)
         next_day = end + timedelta(days=1)
         if end < start and end.date() == start.date() and next_day - start <= _OVERNIGHT_MAX:
             end = next_day
@@ -135,9 +138,9 @@ def from_earlier_form(fields: Fields) -> Fields:
     converted = {
         name: text for name, text in fields.items() if not re.fullmatch(r"t\d+\..*|rows|ticket", name)
     }
-    day, last = converted.pop("day"), converted.pop("last_day", "")
+    day, last_day = converted.pop("day"), converted.pop("last_day", "")
     converted["begins"] = f"{day}T{converted.pop('starts', '')}"
-    converted["ends"] = f"{last or day}T{converted['ends']}" if converted.get("ends") else ""
+    converted["ends"] = f"{last_day or day}T{converted['ends']}" if converted.get("ends") else ""
     return converted | {"price": fields.get("t0.price", ""), "at_door": "1" if fields.get("t0.price") else ""}
 
 

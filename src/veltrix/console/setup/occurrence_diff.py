@@ -21,7 +21,10 @@ _HOURS_OF_DAY: Final = 24
 
 
 class NewValue(NamedTuple):
-    """A changed API field. If both values format alike, `before` is empty and `now` is a generic text."""
+    """The formatted old (`before`) and new (`now`) value of an API field.
+
+    If both values format alike, `before` is empty and `now` only says that the value differs.
+    """
 
     name: str
     before: str
@@ -30,24 +33,24 @@ class NewValue(NamedTuple):
 
 def new_values(visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]) -> list[NewValue]:
     """Return the fields in which an event differs from later occurrences, according to the API's preview."""
-    values, changes = _ValueFormatter(visitor, event), []
+    formatter, changes = _ValueFormatter(visitor, event), []
     for name in preview["fields"]:
         old, new = preview["before"].get(name), event.get(name)
-        before, now = values.shown(name, old, new), values.shown(name, new, old)
-        if before == now:
-            before, now = "", values.words["other"]
-        changes.append(NewValue(name, before, now))
+        old_text, new_text = formatter.shown(name, old, new), formatter.shown(name, new, old)
+        if old_text == new_text:
+            old_text, new_text = "", formatter.words["other"]
+        changes.append(NewValue(name, old_text, new_text))
     return changes
 
 
 def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[NewValue]:
     """Return the visible changes that a merge patch makes to an event."""
-    values, after = _ValueFormatter(visitor, event), merge_patch(event, patch)
+    formatter, patched = _ValueFormatter(visitor, event), merge_patch(event, patch)
     changes = []
     for name in visitor.text["later"]["fields"]:
-        old, new = event.get(name), after.get(name)
-        if (before := values.shown(name, old, new)) != (now := values.shown(name, new, old)):
-            changes.append(NewValue(name, before, now))
+        old, new = event.get(name), patched.get(name)
+        if (old_text := formatter.shown(name, old, new)) != (new_text := formatter.shown(name, new, old)):
+            changes.append(NewValue(name, old_text, new_text))
     return changes
 
 
@@ -76,8 +79,8 @@ class _ValueFormatter:
         if isinstance(value, dict):
             return self._format_dict(name, value, other or {})
         if isinstance(value, list):
-            new = [item for item in value if item not in (other or ())]
-            return ", ".join(self._items(name, new)) or _NOTHING
+            differing_items = [item for item in value if item not in (other or ())]
+            return ", ".join(self._items(name, differing_items)) or _NOTHING
         return str(value)
 
     def _format_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
@@ -127,29 +130,31 @@ class _ValueFormatter:
                 rate = format_percent(item["percent"] * 100, self._visitor.language)
                 yield f"{rate} ({self._hours(item['hours'])})"
             elif name == "windows":
-                edges = (item["opens_at"], item["closes_at"])
-                yield " – ".join(self._visitor.fmt.when(at, self._zone) if at else "" for at in edges).strip()
+                bounds = (item["opens_at"], item["closes_at"])
+                yield " – ".join(
+                    self._visitor.fmt.when(instant, self._zone) if instant else "" for instant in bounds
+                ).strip()
             else:
                 title = (
                     item.get("title") or item.get("label") or item.get("code") or item.get("key", _NOTHING)
                 )
                 yield title if isinstance(title, str) else localize_text(title, self._visitor)
 
-    def _price(self, ticket: Mapping[str, Any]) -> str:
-        language, cost = self._visitor.language, ticket["price"]
+    def _price(self, ticket_type: Mapping[str, Any]) -> str:
+        language, cost = self._visitor.language, ticket_type["price"]
         price = self._visitor.fmt.price(cost["amount_minor"], cost["currency"])
         if not cost["amount_minor"]:
             return price
         return self.words["taxed"].format(
-            price=price, rate=format_percent(round(ticket["tax_percent"] * 100), language)
+            price=price, rate=format_percent(round(ticket_type["tax_percent"] * 100), language)
         )
 
     def _hours(self, hours: int) -> str:
         if not hours:
             return str(self.words["at_start"])
-        days = hours > _HOURS_OF_DAY and hours % _HOURS_OF_DAY == 0
+        is_whole_days = hours > _HOURS_OF_DAY and hours % _HOURS_OF_DAY == 0
         return str(
             self.words["days"].format(count=hours // _HOURS_OF_DAY)
-            if days
+            if is_whole_days
             else self.words["hours"].format(count=hours)
         )

@@ -62,7 +62,7 @@ class OpeningPages:
         checklist = await checklist_of(visitor, event)
         # With a payment provider's test key, buyers would get valid tickets without paying.
         if checklist.is_test and not confirmed(fields):
-            return ask_confirmation(visitor, event, fields, "open_test", 0)
+            return ask_confirmation(visitor, event, fields, "open_test", people=0)
         with on_problem(_dialog, visitor, fields):
             # The form of release 0.7 also submits the seller, VAT and refund settings.
             if "tax" in fields and is_paid(event):
@@ -88,9 +88,8 @@ async def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = No
     if event.series and fields.get("all"):
         path = f"/v1/series/{event.series}/changes"
         drafts = await visitor.api.read(LaterDates, path, event=event.id, what="open")
-        checklist_event = msgspec.structs.replace(
-            event, id=event.series
-        )  # so that each step changes all dates
+        # With the series id, the checklist's links edit all occurrences.
+        checklist_event = msgspec.structs.replace(event, id=event.series)
     return visitor.page(
         "opening.html",
         problem,

@@ -22,20 +22,20 @@ from veltrix.schemas.events import EventOut
 
 async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> None:
     """Save the seller details, VAT rate and refund terms. Raises `Problem`."""
-    is_taxed, returning = fields["tax"] != "none", fields.get("returning") != "no"
+    is_taxed, may_cancel = fields["tax"] != "none", fields.get("returning") != "no"
     hundredths = parse_percent(fields.get("percent", ""), fields["lang"]) if is_taxed else 0
     rate = hundredths / 100 if isinstance(hundredths, int) else hundredths
     await _save_seller(visitor, event.id, fields)
-    details, reason = await invoice_details(visitor), fields.get("exempt", "").strip()
-    if details and reason and not is_taxed and visitor.api.may(Scope.ADMIN):
-        await save_exemption_reason(visitor, details, reason)
+    details, exemption_reason = await invoice_details(visitor), fields.get("exempt", "").strip()
+    if details and exemption_reason and not is_taxed and visitor.api.may(Scope.ADMIN):
+        await save_exemption_reason(visitor, details, exemption_reason)
     changes = {
         "categories": [
             _with_vat_rate(event, ticket_type, rate) for ticket_type in event_json(event)["categories"]
         ],
-        "returning": returning,
-        "returning_until": returning_until(fields) if returning else None,
-        "refund_steps": refund_steps(fields) if returning else [],
+        "returning": may_cancel,
+        "returning_until": returning_until(fields) if may_cancel else None,
+        "refund_steps": refund_steps(fields) if may_cancel else [],
     }
     path = f"/v1/events/{event.id}"
     await visitor.api.patch(path, changes, key=fields.get("key", ""), version=event.version)

@@ -29,6 +29,7 @@ def fields_of(programme: list[dict[str, Any]]) -> Fields:
     for row, item in enumerate(programme):
         values = {"day": str(item["day"]), "time": item["time"]}
         values |= {name: plain(item[name]) for name in ("title", "details")}
+        # `field_hashes` returns space-separated NAME=HASH pairs. Concatenate the hashes.
         values["key"] = "".join(pair.partition("=")[2] for pair in field_hashes(values).split())
         fields |= {f"r{row}.{name}": text for name, text in (values | {"was": str(row)}).items()}
     return fields
@@ -42,15 +43,15 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
         submitted = {name: fields.get(f"r{row}.{name}", "").strip() for name in _NAMES}
         if not any(submitted.values()):
             continue
-        before, day = stored.get(fields.get(f"r{row}.was", ""), {}), fields.get(f"r{row}.day", "")
+        stored_item, day = stored.get(fields.get(f"r{row}.was", ""), {}), fields.get(f"r{row}.day", "")
         rows[row] = {
-            **before,
+            **stored_item,
             "time": submitted["time"],
-            "title": edited_text(before.get("title"), submitted["title"], event) or "",
-            "details": edited_text(before.get("details"), submitted["details"], event),
+            "title": edited_text(stored_item.get("title"), submitted["title"], event) or "",
+            "details": edited_text(stored_item.get("details"), submitted["details"], event),
             "day": whole_number(day) or 1,
         }
-        if submitted["time"] != before.get("time"):
+        if submitted["time"] != stored_item.get("time"):
             rows[row].pop("next_date", None)
     # By default, a time before `MORNING` is after midnight, and so comes last in its day.
     sorted_rows = sorted(

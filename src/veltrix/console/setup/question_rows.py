@@ -71,9 +71,9 @@ def moved(fields: Fields, row: int, step: int) -> Fields:
     """Return the fields with a question moved down (`step` 1) or up (`step` -1)."""
     rows = rows_of(fields)
     if row in rows:
-        place = rows.index(row)
-        rows.insert(max(0, place + step), rows.pop(place))
-    return fields | {f"q{row}.place": str(place) for place, row in enumerate(rows)}
+        position = rows.index(row)
+        rows.insert(max(0, position + step), rows.pop(position))
+    return fields | {f"q{row}.place": str(position) for position, row in enumerate(rows)}
 
 
 def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
@@ -91,10 +91,10 @@ def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any],
             f"{pointer}/choices/{key}": f"q{row}.choice.{key}" for key in choices_of(fields, row)
         }
         field_by_pointer |= {f"{pointer}/{name}": f"q{row}.{name}" for name in _OPTIONS}
-        taken = {*existing_by_key, *(entry["key"] for entry in parsed)}
+        used_keys = {*existing_by_key, *(entry["key"] for entry in parsed)}
         kind = fields.get(f"q{row}.kind", "text")
         question = (
-            (existing or {"key": unique_key(short_name(label) or "question", taken)})
+            (existing or {"key": unique_key(short_name(label) or "question", used_keys)})
             | {
                 "label": edited_text(existing and existing["label"], label, event),
                 "kind": kind,
@@ -120,14 +120,14 @@ def _options(
         name.removeprefix(prefix): text.strip() for name, text in fields.items() if name.startswith(prefix)
     }
     parent, _, answers = row_fields.get("only_if", "").partition(" ")
-    tickets = [
+    ticket_type_keys = [
         name.removeprefix("ticket.")
         for name, text in row_fields.items()
         if text and name.startswith("ticket.")
     ]
     return {
         "help": edited_text(existing.get("help"), row_fields.get("help", ""), event),
-        "categories": tickets if row_fields.get("each") else [],
+        "categories": ticket_type_keys if row_fields.get("each") else [],
         "only_if": {"question": parent, "answers": answers.split()} if parent else None,
         "blank_form": existing.get("blank_form") if row_fields.get("kind") == QuestionKind.FILE else None,
         "allow_later": True
@@ -163,16 +163,16 @@ def edited_text(before: Mapping[str, Any] | None, text: str, event: Mapping[str,
     text = text.strip().replace("\r\n", "\n")
     if not text:
         return None
-    main = event["title"]["default"] if before is None else before["default"]
+    default_language = event["title"]["default"] if before is None else before["default"]
     return {
-        "default": main,
-        "values": ({} if before is None else kept_translations(before, text)) | {main: text},
+        "default": default_language,
+        "values": ({} if before is None else kept_translations(before, text)) | {default_language: text},
     }
 
 
 def _sort_position(fields: Fields, row: int) -> int:
-    place = whole_number(fields.get(f"q{row}.place", ""))
-    return row if place is None else place
+    position = whole_number(fields.get(f"q{row}.place", ""))
+    return row if position is None else position
 
 
 def _choices(

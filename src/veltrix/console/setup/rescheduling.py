@@ -21,7 +21,7 @@ _TIME_DEPENDENT_FIELDS: Final = ("programme", "windows", "categories", "check_in
 
 
 def _times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
-    """Return the new start and end. The end is None for an event with days, as the start determines it."""
+    """Return the new start and end. The end is None for a multi-day event, as the start determines it."""
     ends_at = None if event.days else patch.get("ends_at", event.ends_at)
     return {"starts_at": patch.get("starts_at", event.starts_at), "ends_at": ends_at}
 
@@ -45,7 +45,7 @@ async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) 
 
 
 def following_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
-    """Return the dependent changes that a series patch needs in addition to the new time."""
+    """Return the fields that move with the event's time, such as the programme, for patching a series."""
     before, after = event_json(event), event_json(impact.event)
     return {name: after[name] for name in _TIME_DEPENDENT_FIELDS if after[name] != before[name]}
 
@@ -56,17 +56,19 @@ async def ask_to_reschedule(
     """Return the confirmation page; None if already confirmed or if nothing is affected."""
     if event.status == "draft" or "sure" in fields:
         return None
-    people = impact.people + await unanswered_invitations(visitor, event)
-    if not (people or event.days or event.programme or impact.sale_deadlines or event.status == "ended"):
+    recipient_count = impact.people + await unanswered_invitations(visitor, event)
+    if not (
+        recipient_count or event.days or event.programme or impact.sale_deadlines or event.status == "ended"
+    ):
         return None
     return visitor.page(
         "reschedule.html",
         event=event,
         impact=impact,
         fields=fields,
-        people=people,
-        told=visitor.promise(visitor.text["questions"]["mails"].format(count=people)),
-        forecast=await mail_forecast(visitor, event.time_zone, people, bulk=False),
+        people=recipient_count,
+        told=visitor.promise(visitor.text["questions"]["mails"].format(count=recipient_count)),
+        forecast=await mail_forecast(visitor, event.time_zone, recipient_count, bulk=False),
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
     )
 

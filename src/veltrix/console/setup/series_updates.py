@@ -110,7 +110,7 @@ async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, s
             unsent[sums.currency] += unsent_minor
 
     def format_sums(sums: Counter[str]) -> str:
-        return " + ".join(visitor.fmt.money(minor, currency) for currency, minor in (+sums).items())
+        return " + ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items() if minor > 0)
 
     return format_sums(refunds), format_sums(unsent)
 

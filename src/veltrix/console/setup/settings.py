@@ -1,4 +1,4 @@
-"""An event's Settings tab, and the dialogs that edit it. A `part` is the name of a dialog in `PARTS`.
+"""An event's Settings tab, and the dialogs that edit it. A `part` is a key of `SETTINGS_DIALOGS`.
 
 A dialog submits only its own fields. They are merged with the current settings, so concurrent changes are
 kept and conflicts are reported. The field `sure` lists the confirmations that the user has given,
@@ -106,13 +106,13 @@ class SettingsPages:
         """Move or remove a question."""
         event = await read_event(visitor)
         if fields.get("action") == "remove" and event.status != "draft" and not confirmed(fields):
-            return ask_confirmation(visitor, event, fields, "remove_question", 0)
+            return ask_confirmation(visitor, event, fields, "remove_question", people=0)
         return await _save(visitor, fields, "question")
 
     @console_form("/events/{event}/settings", "saveSettings", Scope.WRITE)
     async def save_all(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Handle the form of release 0.7, which submits all settings at once."""
-        return await _save(visitor, fields, "")
+        return await _save(visitor, fields, part="")
 
     @console_form("/events/{event}/programme", "saveProgramme", Scope.WRITE)
     async def save_programme(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -191,7 +191,7 @@ async def _send(
         patch.body.update(following_changes(event, impact))
     if confirmation := await _next_confirmation(visitor, event, fields, patch):
         return confirmation
-    if patch.body and "move_event" in fields.get("sure", ""):  # a repeated form changes nothing
+    if patch.body and "move_event" in fields.get("sure", ""):  # a resubmitted form has an empty patch
         patch.body.update(_announcement(event, fields))
     if has_later_dates:
         body = {"event": event.id, "patch": patch.body}
@@ -217,9 +217,10 @@ def _announcement(event: EventOut, fields: Fields) -> dict[str, object]:
 async def _ask_to_notify(
     visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, people: int
 ) -> HttpResponse:
-    """Ask to confirm a new time or place.
+    """Ask to confirm a new time or venue, and whether to notify attendees and offer refunds.
 
-    Only a new start preselects refunds, as a venue may be next door.
+    The refund offer is preselected only for a new start time, because a new venue may be close to the old
+    one.
     """
     changed: dict[str, object] = {name: patch.body[name] for name in ANNOUNCED_FIELDS if name in patch.body}
     try:
@@ -256,12 +257,12 @@ def _with_row_action(fields: Fields, part: str) -> Fields:
     """Return the fields after applying `action` (move or remove) to the row whose key is in the field
     `row`.
     """
-    action, letter = fields.get("action", ""), PARTS[part].rows if part else ""
-    if not (action and letter):
+    action, row_letter = fields.get("action", ""), PARTS[part].rows if part else ""
+    if not (action and row_letter):
         return fields
-    row = row_number(fields, letter, fields.get("row", ""))
+    row = row_number(fields, row_letter, fields.get("row", ""))
     if action == "remove":
-        return {name: text for name, text in fields.items() if not name.startswith(f"{letter}{row}.")}
+        return {name: text for name, text in fields.items() if not name.startswith(f"{row_letter}{row}.")}
     return question_rows.moved(fields, row, _MOVES.get(action, 0))
 
 
@@ -271,9 +272,10 @@ async def _next_confirmation(
     """Return the next confirmation page that the change requires, if any."""
     answered = fields.get("sure", "")
     if question := await settings_question(visitor, event, patch.body, answered):
-        if question[0] == "move_event":
-            return await _ask_to_notify(visitor, event, fields, patch, question[1])
-        return ask_confirmation(visitor, event, fields, *question)
+        name, people = question
+        if name == "move_event":
+            return await _ask_to_notify(visitor, event, fields, patch, people)
+        return ask_confirmation(visitor, event, fields, name, people)
     if not (fields.get("later_dates") and event.series) or "later_dates" in answered:
         return None
     path = f"/v1/series/{event.series}/changes"
@@ -287,7 +289,7 @@ async def _next_confirmation(
         "by_hand": later.by_hand,
     }
     booked = sum(date.taken + date.waiting for date in dates)
-    return ask_confirmation(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
+    return ask_confirmation(visitor, event, fields, "later_dates", people=0, who=str(booked), preview=preview)
 
 
 async def _next_item(visitor: Visitor, event: EventOut, saved: Fields) -> HttpResponse:
@@ -319,33 +321,35 @@ async def _dialog(
     faults: Mapping[str, str] | None = None,
 ) -> HttpResponse:
     """Render a dialog, carrying along submitted fields of other dialogs and listing their errors."""
-    part, current, faults = PARTS[name], fields_of(event_json(event), visitor.offered_languages), faults or {}
+    dialog = PARTS[name]
+    current = fields_of(event_json(event), visitor.offered_languages)
+    faults = faults or {}
     fields = current | submitted
-    carried = [
+    other_edits = [
         (field, text)
         for field, text in submitted.items()
         if text != current.get(field, "")
-        and not part.has(field)
+        and not dialog.has(field)
         and any(other.has(field) for other in PARTS.values())
     ]
     dialog_fields = {
-        field: text for field, text in current.items() if part.has(field) or field in dict(carried)
+        field: text for field, text in current.items() if dialog.has(field) or field in dict(other_edits)
     }
     # Hidden fields. `SEEN` holds hashes of the stored values, by which saving detects concurrent edits.
-    state = {
+    hidden_fields = {
         SEEN: field_hashes(dialog_fields, event.version),
         VERSION: event.version,
         "key": visitor.new_key(),
     }
-    state |= {
+    hidden_fields |= {
         field: submitted[field]
         for field in (SEEN, VERSION, "row", "from", "added", "change_note")
         if field in submitted
     }
-    row = row_number(fields, part.rows, submitted.get("row", "")) if part.rows else 0
-    row_prefix = f"{part.rows}{row}." if part.rows else ""
-    if (row_key := f"{part.rows}{row}.key") in fields:
-        state[row_key] = fields[row_key]
+    row = row_number(fields, dialog.rows, submitted.get("row", "")) if dialog.rows else 0
+    row_prefix = f"{dialog.rows}{row}." if dialog.rows else ""
+    if (row_key := f"{dialog.rows}{row}.key") in fields:
+        hidden_fields[row_key] = fields[row_key]
     return visitor.page(
         "setting.html",
         problem,
@@ -353,14 +357,14 @@ async def _dialog(
         part=name,
         back=_return_url(event, name, submitted),
         changed="added" in submitted,
-        state=state,
-        carried=carried,
+        state=hidden_fields,
+        carried=other_edits,
         fields=fields,
         faults=faults,
         other_faults=[
             _with_setting(visitor, field, text)
             for field, text in faults.items()
-            if not (part.has(field) and field.startswith(row_prefix)) and field != "removed"
+            if not (dialog.has(field) and field.startswith(row_prefix)) and field != "removed"
         ],
         row=row,
         view=DialogView(visitor, event, fields),
@@ -371,7 +375,9 @@ async def _dialog(
 def _with_setting(visitor: Visitor, field: str, fault: str) -> str:
     """Prefix an error with the title of the dialog that contains its field."""
     titles, colon = visitor.text["settings"]["parts"], texts(visitor.language, "formats")["colon"]
-    return next((f"{titles[name]}{colon} {fault}" for name, part in PARTS.items() if part.has(field)), fault)
+    return next(
+        (f"{titles[name]}{colon} {fault}" for name, dialog in PARTS.items() if dialog.has(field)), fault
+    )
 
 
 def _return_url(event: EventOut, part: str, fields: Fields) -> str:

@@ -66,8 +66,8 @@ PARTS: Final[Mapping[str, Part]] = {
     "refunds": Part(r"returning|returning_until|back\..*"),
     "reminders": Part(r"reminder\..*"),
     "names": Part("attendee_names", _QUESTIONS),
-    "question": Part(r"q\d+\..*", _QUESTIONS, "q"),
-    "item": Part(r"r\d+\..*", "/programme", "r"),
+    "question": Part(r"q\d+\..*", _QUESTIONS, rows="q"),
+    "item": Part(r"r\d+\..*", "/programme", rows="r"),
     "languages": Part(r"language\..*", _ADVANCED),
     "passing": Part("passing_on", _ADVANCED),
     "holds": Part("minutes|waitlist_minutes", _ADVANCED),
@@ -89,9 +89,9 @@ def _terms(returning: str, full_refund_hours: int | None = None) -> Fields:
 
 _FULL_REFUND_HOURS: Final = (0, 24, 168, 336, 720)
 REFUND_TERMS: Final[Mapping[str, Fields]] = {
-    "undecided": _terms("1"),
+    "undecided": _terms(returning="1"),
     **{f"full-{hours}": _terms("1", hours) for hours in _FULL_REFUND_HOURS},
-    "none": _terms(""),
+    "none": _terms(returning=""),
 }
 """The preset refund policies of the field `terms`, each with the form fields that it sets."""
 
@@ -102,20 +102,20 @@ def row_number(fields: Fields, letter: str, key: str) -> int:
     """
     pattern = re.compile(rf"{letter}(\d{{1,4}})\.", re.ASCII)
     rows = sorted({int(match[1]) for match in map(pattern.match, fields) if match})
-    keyed = {fields.get(f"{letter}{row}.key", ""): row for row in reversed(rows)}
-    return keyed.get(key, keyed.get("", max(rows, default=-1) + 1))
+    row_by_key = {fields.get(f"{letter}{row}.key", ""): row for row in reversed(rows)}
+    return row_by_key.get(key, row_by_key.get("", max(rows, default=-1) + 1))
 
 
 def programme_days(visitor: Visitor, event: EventOut) -> Options:
     """Return the day number (from 1) and label of each day on which a programme item can be placed."""
     first, last = (date.fromisoformat(time[:10]) for time in (event.starts_at, event.ends_at))
-    count = max([(last - first).days + 1, *(item.day for item in event.programme)])
-    used = {(date.fromisoformat(day.starts_at[:10]) - first).days for day in event.days}
-    used |= {item.day - 1 for item in event.programme}
+    day_count = max([(last - first).days + 1, *(item.day for item in event.programme)])
+    used_offsets = {(date.fromisoformat(day.starts_at[:10]) - first).days for day in event.days}
+    used_offsets |= {item.day - 1 for item in event.programme}
     return [
         (str(day + 1), visitor.fmt.day(first + timedelta(days=day), event.time_zone, weekday=True))
-        for day in range(min(count, limits.PROGRAMME_DAYS_MAX))
-        if not event.days or day in used
+        for day in range(min(day_count, limits.PROGRAMME_DAYS_MAX))
+        if not event.days or day in used_offsets
     ]
 
 
@@ -133,7 +133,7 @@ async def draw_locks(visitor: Visitor, event: EventOut) -> DrawLocks:
         return DrawLocks()
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
     has_passed = datetime.fromisoformat(event.draw.closes_at).timestamp() * 1000 <= visitor.fmt.now_ms
-    return DrawLocks(has_passed or bool(totals.draw and totals.draw.has_entries), has_passed)
+    return DrawLocks(terms=has_passed or bool(totals.draw and totals.draw.has_entries), time=has_passed)
 
 
 class DialogView:
@@ -194,12 +194,12 @@ class DialogView:
 
     def terms_options(self) -> Options:
         sentences = self._sentences
-        full = {
+        full_refund_labels = {
             hours: sentences.say("full_refund", until=sentences.until(hours)) for hours in _FULL_REFUND_HOURS
         }
         return [
             ("undecided", sentences.say("cancelling_undecided", until=sentences.until(0))),
-            *((f"full-{hours}", text[:1].upper() + text[1:]) for hours, text in full.items()),
+            *((f"full-{hours}", text[:1].upper() + text[1:]) for hours, text in full_refund_labels.items()),
             ("none", sentences.say("no_cancelling")),
             ("", self._visitor.text["settings"]["own_terms"]),
         ]
@@ -215,7 +215,7 @@ class DialogView:
         return fields.get("terms", next(presets, "") if fields.get("returning") else "none")
 
     def refund_rows(self) -> range:
-        """Return the refund rows to show: the filled ones (at least one), plus one on request."""
+        """Return the refund rows to show: the filled ones (at least one), plus one if `more` was pressed."""
         filled = [row for row in range(limits.REFUND_STEPS_MAX) if self._fields.get(f"back.{row}.percent")]
         return range(min(max(filled, default=0) + 1 + ("more" in self._fields), limits.REFUND_STEPS_MAX))
 
@@ -228,12 +228,12 @@ class DialogView:
         if not (self.is_paid and self._fields.get("returning")):
             return ""
         starts_ms = round(datetime.fromisoformat(self._event.start_time).timestamp() * 1000)
-        steps, last_hours = refund_steps(self._fields), returning_until(self._fields) or 0
-        numbers = [last_hours, *(value for step in steps for value in step.values())]
-        if not isinstance(last_hours, int) or not all(isinstance(number, int) for number in numbers):
+        steps, deadline_hours = refund_steps(self._fields), returning_until(self._fields) or 0
+        numbers = [deadline_hours, *(value for step in steps for value in step.values())]
+        if not isinstance(deadline_hours, int) or not all(isinstance(number, int) for number in numbers):
             return ""
         promised = [PromisedRefund(starts_ms - step["hours"] * _HOUR_MS, step["percent"]) for step in steps]
-        terms, fmt = promised_until(promised, starts_ms - last_hours * _HOUR_MS), self._visitor.fmt
+        terms, fmt = promised_until(promised, starts_ms - deadline_hours * _HOUR_MS), self._visitor.fmt
         return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
 
 

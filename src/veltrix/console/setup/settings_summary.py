@@ -53,9 +53,8 @@ class SettingsSummary:
                 self._dialog_row("waitlist", sentences.waitlist()),
             ],
         }
-        if {*(self._event.languages or branding.languages), *self._event.title.values} != {
-            self._event.title.default
-        }:
+        languages = {*(self._event.languages or branding.languages), *self._event.title.values}
+        if languages != {self._event.title.default}:
             sections["event"].append(self._translations())
         if self._event.draw:
             sections["sale"].append(self._dialog_row("draw", sentences.allocation()))
@@ -90,8 +89,8 @@ class SettingsSummary:
             if payment.transfer:
                 # `transfers_in_time` stops offering bank transfers when the money could no longer arrive in
                 # time.
-                least_days = limits.TRANSFER_TAKES_MS // limits.DAY_MS if event.transfers_in_time else 0
-                days = max(payment.transfer.ends_days, least_days)
+                min_days = limits.TRANSFER_TAKES_MS // limits.DAY_MS if event.transfers_in_time else 0
+                days = max(payment.transfer.ends_days, min_days)
                 until = self._sentences.until(days * 24) if days else say("until_end")
                 yield self._dialog_row("transfer", say("transfers", until=until))
             yield self._dialog_row("cash", say("cash" if payment.cash_at_door else "no_cash"))

@@ -99,18 +99,18 @@ async def _share(
 ) -> HttpResponse:
     """Render the share dialog or, if `link_fields` is given, the short link form."""
     event = await read_event(visitor)
-    short = await visitor.api.read(ShortAddressOut, f"/v1/events/{event.id}/short-address")
+    short_link = await visitor.api.read(ShortAddressOut, f"/v1/events/{event.id}/short-address")
     base_url = visitor.console.settings.current.base_url
     preview = await visitor.api.read(PreviewOut, f"/v1/events/{event.id}/preview")
     return visitor.page(
         "share.html" if link_fields is None else "short_link.html",
         problem,
         event=event,
-        url=short.url or public_url(event),
+        url=short_link.url or public_url(event),
         embed_code=f'<script src="{base_url}/embed.js" data-event="{event.id}" async></script>',
         preview_url=preview.url,
         short_prefix=f"{base_url.partition('://')[2]}/s/",
-        fields=link_fields or {"word": short.word or event.slug},
+        fields=link_fields or {"word": short_link.word or event.slug},
         faults=_faults(visitor, problem, "word"),
     )
 

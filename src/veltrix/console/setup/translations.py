@@ -43,7 +43,7 @@ class TranslationPages:
 
     @console_page("GET", "/events/{event}/settings/translations", "translations", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        return _page(visitor, await read_event(visitor), {}, {})
+        return _page(visitor, await read_event(visitor), submitted={}, faults={})
 
     @console_form("/events/{event}/settings/translations", "saveTranslations", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -110,8 +110,10 @@ def _fields(texts: list[_Text], language: str) -> Fields:
 
 def _languages(visitor: Visitor, event: EventOut) -> list[str]:
     """Return the target languages, ending with the event's default language if texts need it too."""
-    main, *others = languages_of(visitor, event)
-    return others if others and not _texts(event_json(event), main) else [*others, main]
+    default_language, *others = languages_of(visitor, event)
+    return (
+        others if others and not _texts(event_json(event), default_language) else [*others, default_language]
+    )
 
 
 def _language(visitor: Visitor, event: EventOut) -> str:

@@ -52,14 +52,14 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     keys = [ticket_type.key for ticket_type in types]
     for row, pool in enumerate(_shared_pools(event, types)):
         fields |= {f"p{row}.key": pool, f"p{row}.seats": str(capacities[pool])}
-    for letter, extras in ROWS.items():
+    for letter, is_extra in ROWS.items():
         for row, ticket_type in enumerate(
-            ticket_type for ticket_type in types if ticket_type.is_extra == extras
+            ticket_type for ticket_type in types if ticket_type.is_extra == is_extra
         ):
             row_fields = {"key": ticket_type.key, "place": str(row)} | _ticket_type_fields(
                 ticket_type, event, language, now_ms
             )
-            if extras:
+            if is_extra:
                 row_fields |= {"group": ticket_type.last.group or ""} | _ticket_type_checkboxes(
                     ticket_type.last.addon_to or [], keys
                 )
@@ -95,29 +95,33 @@ def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
 def _ticket_type_fields(
     ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int
 ) -> Fields:
-    last, zone = ticket_type.last, event.time_zone
-    currency, has_ended = last.price.currency, is_over(last.closes_at, now_ms)
-    part = last.tax_parts[0] if last.tax_parts else None
+    final_step, zone = ticket_type.last, event.time_zone
+    currency, has_ended = final_step.price.currency, is_over(final_step.closes_at, now_ms)
+    tax_part = final_step.tax_parts[0] if final_step.tax_parts else None
     return {
-        "title": plain(last.title),
-        "summary": plain(last.summary),
-        "price": amount_text(last.price.amount_minor, currency, language),
-        "least": "0" if last.minimum_minor == 0 else amount_text(last.minimum_minor, currency, language),
-        "admits": "" if last.admits == 1 else str(last.admits),
+        "title": plain(final_step.title),
+        "summary": plain(final_step.summary),
+        "price": amount_text(final_step.price.amount_minor, currency, language),
+        "least": "0"
+        if final_step.minimum_minor == 0
+        else amount_text(final_step.minimum_minor, currency, language),
+        "admits": "" if final_step.admits == 1 else str(final_step.admits),
         "seats": _limit(ticket_type, event),
         **({"area": area_of(event, ticket_type)} if event.hall else {}),
-        "who": HIDDEN if last.hidden else CODE if ticket_type.key in closed_to_public(event) else "",
-        "approval": _checkbox_value(last.needs_approval),
-        "tax": percent_text(last.tax_percent, language),
-        "part": plain(part.title) if part else "",
-        "part_price": amount_text(part.amount_minor, currency, language) if part else "",
-        "part_tax": percent_text(part.tax_percent, language) if part else "",
-        "worth": "0" if last.worth_minor == 0 else amount_text(last.worth_minor, currency, language),
-        "opens": local(last.opens_at, zone),
-        "closes": "" if has_ended else local(last.closes_at, zone),
+        "who": HIDDEN if final_step.hidden else CODE if ticket_type.key in closed_to_public(event) else "",
+        "approval": _checkbox_value(final_step.needs_approval),
+        "tax": percent_text(final_step.tax_percent, language),
+        "part": plain(tax_part.title) if tax_part else "",
+        "part_price": amount_text(tax_part.amount_minor, currency, language) if tax_part else "",
+        "part_tax": percent_text(tax_part.tax_percent, language) if tax_part else "",
+        "worth": "0"
+        if final_step.worth_minor == 0
+        else amount_text(final_step.worth_minor, currency, language),
+        "opens": local(final_step.opens_at, zone),
+        "closes": "" if has_ended else local(final_step.closes_at, zone),
         "off": _checkbox_value(has_ended),
-        "slots_only": _checkbox_value(last.days == []),
-        **{f"day.{key}": "1" for key in last.days or ()},
+        "slots_only": _checkbox_value(final_step.days == []),
+        **{f"day.{key}": "1" for key in final_step.days or ()},
     }
 
 

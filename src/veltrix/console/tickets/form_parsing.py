@@ -1,9 +1,10 @@
 """Parses the ticket types and extras (add-ons) of the Tickets form into parts of an API request body.
 
 A ticket type may have several price steps, such as an early-bird price before the regular price. The API's
-`categories` have one entry per step, and `last` is the final step, whose key identifies the ticket type. A
-pool is a capacity limit; the house pool is shared by all tickets. `form_fields` describes the field names; in
-addition, `gone` marks a row for deletion.
+`categories` have one entry per step, and the final step's key identifies the ticket type. A pool is a
+capacity limit; the venue pool is shared by all tickets. `form_fields` describes the field names. In addition,
+`gone` marks a row for deletion, `open` marks the row being edited, and a price step's `sold` is the quantity
+after which the step ends.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ _EARLIER_STEP_FIELDS: Final = {
 
 
 class Sales(NamedTuple):
-    """Ticket counts by price step: `taken` hold a seat, and `wanted` also includes waitlisted tickets."""
+    """Ticket counts by price step key. `taken` counts the tickets that hold a seat."""
 
     taken: Mapping[str, int]
     wanted: Mapping[str, int]
@@ -102,14 +103,14 @@ class TicketTypesParser:
         if ticket is None and not any(row.text(name) for name in ("title", "price", "open")):
             return
         self._is_reordered = self._is_reordered or (ticket is not None and row.changed("place"))
-        last = self._parse_last_step(row, ticket, extra=extra)
-        steps = self._parse_earlier_steps(row, ticket, last)
+        final_step = self._parse_last_step(row, ticket, extra=extra)
+        steps = self._parse_earlier_steps(row, ticket, final_step)
         if steps:
-            last["after"] = steps[-1]["key"]
+            final_step["after"] = steps[-1]["key"]
         elif ticket is not None and ticket.steps:
-            last["after"] = ticket.steps[0].after
-        self._tickets.append([*steps, last])
-        self._name_fields(last, row, _LAST_STEP_FIELDS)
+            final_step["after"] = ticket.steps[0].after
+        self._tickets.append([*steps, final_step])
+        self._name_fields(final_step, row, _LAST_STEP_FIELDS)
         if not row.text("who"):
             self._public_keys.update(entry["key"] for entry in self._tickets[-1])
 
@@ -119,18 +120,18 @@ class TicketTypesParser:
         if form.text("seats_day") and self._house:
             for day in days:
                 self._resize(day, form, "seats_day")
-            house = self.pools[self._house]["capacity"]
+            venue_capacity = self.pools[self._house]["capacity"]
             if isinstance(seats := form.whole("seats_day"), int):
                 for pool in (
                     self._house,
                     *(ticket.pool for ticket in self._existing.values() if not ticket.is_extra),
                 ):
-                    if pool and pool not in days and self.pools[pool]["capacity"] == house:
+                    if pool and pool not in days and self.pools[pool]["capacity"] == venue_capacity:
                         self.pools[pool]["capacity"] = seats * len(days)
-        existing = {ticket_type.key: ticket_type.days or None for ticket_type in self._event.categories}
+        stored_days = {ticket_type.key: ticket_type.days or None for ticket_type in self._event.categories}
         for entry in self.categories:
             valid_days = entry.get("days") or None
-            is_changed = form.text("seats_day") or existing.get(entry["key"], ()) != valid_days
+            is_changed = form.text("seats_day") or stored_days.get(entry["key"], ()) != valid_days
             if is_changed and is_for_people(entry) and isinstance(entry["pools"], list):
                 others = [pool for pool in entry["pools"] if pool not in days]
                 entry["pools"] = others + [day for day in valid_days or days if day in self.pools]
@@ -140,12 +141,12 @@ class TicketTypesParser:
     @property
     def categories(self) -> list[TicketTypeBody]:
         """The price steps of all parsed ticket types and extras, as entries of the API's `categories`."""
-        return [entry for ticket in self._tickets for entry in ticket]
+        return [entry for steps in self._tickets for entry in steps]
 
     @property
     def keys(self) -> list[str]:
         """The keys of all tickets and extras."""
-        return [ticket[-1]["key"] for ticket in self._tickets]
+        return [steps[-1]["key"] for steps in self._tickets]
 
     @property
     def costs(self) -> bool:
@@ -156,7 +157,7 @@ class TicketTypesParser:
 
     def price_step_keys(self, keys: Collection[str]) -> list[str]:
         """Return the keys of all price steps of these ticket types."""
-        return [entry["key"] for ticket in self._tickets if ticket[-1]["key"] in keys for entry in ticket]
+        return [entry["key"] for steps in self._tickets if steps[-1]["key"] in keys for entry in steps]
 
     def chosen(self, row: Row, *, before: bool = False) -> list[str]:
         """Return the keys of the ticket types checked in a row; with `before`, as they were before the
@@ -180,15 +181,15 @@ class TicketTypesParser:
 
     def in_order(self) -> list[TicketTypeBody]:
         """Return all price steps, in their original order unless any were moved, added or removed."""
-        before = [ticket_type.key for ticket_type in self._event.categories]
-        body = {entry["key"]: entry for entry in self.categories}
-        if body.keys() == set(before) and not self._is_reordered:
-            return [body[key] for key in before]
-        return [*body.values()]
+        stored_keys = [ticket_type.key for ticket_type in self._event.categories]
+        step_by_key = {entry["key"]: entry for entry in self.categories}
+        if step_by_key.keys() == set(stored_keys) and not self._is_reordered:
+            return [step_by_key[key] for key in stored_keys]
+        return [*step_by_key.values()]
 
     def fields_by_pointer(self) -> dict[str, str]:
         """Map JSON pointers in the request body to form fields, so that API errors appear at their field."""
-        fields = {"/categories": next(iter(self.delete_fields.values()), "")}  # if none is left
+        fields = {"/categories": next(iter(self.delete_fields.values()), "")}  # if all were deleted
         for index, entry in enumerate(self.in_order()):
             for suffix in _LAST_STEP_FIELDS | _EARLIER_STEP_FIELDS:
                 if field := self._fields.get(f"{entry['key']}{suffix}"):
@@ -205,17 +206,17 @@ class TicketTypesParser:
         pool = self.pools.get(row.text("key"))
         if pool is None or not row.changed("seats"):
             return
-        before = pool["capacity"]
+        old_capacity = pool["capacity"]
         self._resize(pool["key"], row, "seats")
         for ticket in self._existing.values():
             own_pool = self.pools.get(ticket.pool)
-            if pool["key"] == self._house and own_pool is not None and own_pool["capacity"] >= before:
+            if pool["key"] == self._house and own_pool is not None and own_pool["capacity"] >= old_capacity:
                 own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
 
     def _resize(self, pool: str, row: Row, name: str) -> None:
         """Set a pool's capacity from the field `name`, which counts tickets rather than seats.
 
-        An empty field means the capacity of the row's price area, or else of the house pool.
+        An empty field means the capacity of the row's price area, or else of the venue pool.
         """
         self._fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.whole(name)
@@ -223,8 +224,12 @@ class TicketTypesParser:
         if isinstance(capacity, int):
             capacity *= seat_count
         elif capacity is None:
-            house = self.pools.get(row.text("area") or self._house)
-            capacity = ParseFailure("missing") if house is None or pool == self._house else house["capacity"]
+            shared_pool = self.pools.get(row.text("area") or self._house)
+            capacity = (
+                ParseFailure("missing")
+                if shared_pool is None or pool == self._house
+                else shared_pool["capacity"]
+            )
         type_keys = (ticket_type.key for ticket_type in self._event.categories if pool in ticket_type.pools)
         sold = sum(self._sales.taken.get(key, 0) for key in type_keys)
         if isinstance(capacity, int) and capacity < sold:
@@ -358,51 +363,56 @@ class TicketTypesParser:
             body["pools"] = ParseFailure("late_limit")
 
     def _parse_earlier_steps(
-        self, row: Row, ticket: SteppedTicketType | None, last: TicketTypeBody
+        self, row: Row, ticket: SteppedTicketType | None, final_step: TicketTypeBody
     ) -> list[TicketTypeBody]:
         """Parse the price steps before the last one."""
         existing = {} if ticket is None else {step.key: step for step in ticket.steps}
-        body: list[TicketTypeBody] = []
+        entries: list[TicketTypeBody] = []
         for step_row in row.rows("s"):
             step = existing.get(step_row.text("key"))
             if step_row.text("until") or step_row.text("sold") or step_row.text("price"):
-                body.append(self._parse_earlier_step(row, step_row, step, last))
+                entries.append(self._parse_earlier_step(row, step_row, step, final_step))
             elif step is not None and not self._is_draft:  # it was on sale, and ends now
                 closes_at = step.closes_at if is_over(step.closes_at, self._now_ms) else self._now
-                body.append(msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared(last))
+                entries.append(msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared(final_step))
             elif step is not None and ticket is not None:
                 self.pools.pop(step_pool(step, ticket.last), None)
-        for before, entry in pairwise(body):
-            entry["after"] = before["key"]
-        return body
+        for previous, entry in pairwise(entries):
+            entry["after"] = previous["key"]
+        return entries
 
     def _parse_earlier_step(
-        self, row: Row, step_row: Row, step: CategoryOut | None, last: TicketTypeBody
+        self, row: Row, step_row: Row, step: CategoryOut | None, final_step: TicketTypeBody
     ) -> TicketTypeBody:
         """Parse an earlier price step, which ends on a date, after a quantity, or both."""
         body: TicketTypeBody = (
             msgspec.to_builtins(step)
             if step
-            else {**last, "key": self._reserve_key(last["key"]), "after": None, "minimum_minor": None}
+            else {
+                **final_step,
+                "key": self._reserve_key(final_step["key"]),
+                "after": None,
+                "minimum_minor": None,
+            }
         )
-        body |= _shared(last)
+        body |= _shared(final_step)
         if step is None or step_row.changed("title") or row.changed("title"):
             step_title = step_row.text("title")
             body["title"] = (
                 edited_text(body["title"] if step else None, step_title, row.language)
                 if step_title
-                else last["title"]
+                else final_step["title"]
             )
         if step is None or step_row.changed("price") or self._currency_changed:
-            currency = last["price"]["currency"]
+            currency = final_step["price"]["currency"]
             body["price"] = {"amount_minor": step_row.amount("price", currency), "currency": currency}
         body |= {
-            "tax_parts": scaled_parts(last, body["price"]["amount_minor"]),
-            "worth_minor": last["worth_minor"],
+            "tax_parts": scaled_parts(final_step, body["price"]["amount_minor"]),
+            "worth_minor": final_step["worth_minor"],
         }
         if step is None or step_row.changed("until"):
             body["closes_at"] = step_row.instant("until", self._event.time_zone)
-        self._limit_step(step_row, step, body, last)
+        self._limit_step(step_row, step, body, final_step)
         if body["closes_at"] is None and not step_row.text("sold"):
             body["closes_at"] = ParseFailure("no_end")
         self._name_fields(body, step_row, _EARLIER_STEP_FIELDS)
@@ -410,12 +420,12 @@ class TicketTypesParser:
         return body | self._end_of_sale_fields(row, body)
 
     def _limit_step(
-        self, step_row: Row, step: CategoryOut | None, body: TicketTypeBody, last: TicketTypeBody
+        self, step_row: Row, step: CategoryOut | None, body: TicketTypeBody, final_step: TicketTypeBody
     ) -> None:
         """Set a price step's pools: those of the last step, plus its own if it has a quantity limit."""
-        if isinstance(last["pools"], ParseFailure):
+        if isinstance(final_step["pools"], ParseFailure):
             return
-        pool = step_pool(step, self._existing[last["key"]].last) if step else ""
+        pool = step_pool(step, self._existing[final_step["key"]].last) if step else ""
         if step_row.text("sold") and not pool and step is not None and not self._is_draft:
             body["pools"] = ParseFailure("late_limit")
             return
@@ -426,14 +436,14 @@ class TicketTypesParser:
             pool = ""
         elif pool and (step is None or step_row.changed("sold") or step_row.outermost.changed("admits")):
             self._resize(pool, step_row, "sold")
-        pools = [*last["pools"], *([pool] if pool else [])]
+        pools = [*final_step["pools"], *([pool] if pool else [])]
         if set(pools) != set(body["pools"]):
             body["pools"] = pools
 
     def _end_of_sale_fields(self, row: Row, body: TicketTypeBody) -> dict[str, Any]:
         """Return the fields that take a price step off sale now, if the form requests that."""
-        ends = row.text("gone") or (row.text("off") and row.changed("off"))
-        if not ends or is_over(body["closes_at"], self._now_ms):
+        ends_sale = row.text("gone") or (row.text("off") and row.changed("off"))
+        if not ends_sale or is_over(body["closes_at"], self._now_ms):
             return {}
         sold = self._sales.wanted.get(body["key"], 0)
         if row.text("gone") and sold:
@@ -442,7 +452,9 @@ class TicketTypesParser:
         return {"closes_at": self._now, "opens_at": None}
 
     def _name_fields(self, entry: TicketTypeBody, row: Row, fields_by_suffix: Mapping[str, str]) -> None:
-        """Record the form field for each part of an entry, keeping earlier records."""
+        """Record which form field shows the errors of each part of an entry, unless one is already
+        recorded.
+        """
         named = {f"{entry['key']}{suffix}": row.prefix + name for suffix, name in fields_by_suffix.items()}
         self._fields = named | self._fields
 
@@ -458,5 +470,5 @@ def is_for_people(entry: TicketTypeBody) -> bool:
     return entry["addon_to"] is None and entry.get("admits") != 0
 
 
-def _shared(last: TicketTypeBody) -> TicketTypeBody:
-    return {name: last[name] for name in (*_SHARED, "days", "admits") if name in last}
+def _shared(final_step: TicketTypeBody) -> TicketTypeBody:
+    return {name: final_step[name] for name in (*_SHARED, "days", "admits") if name in final_step}

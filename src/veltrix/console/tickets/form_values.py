@@ -96,8 +96,8 @@ class Row:
 
     def place(self, number: int) -> int:
         """Return the row's sort position, or `number` if the form has none."""
-        place = whole_number(self.text("place"))
-        return number if place is None else place
+        position = whole_number(self.text("place"))
+        return number if position is None else position
 
     def text(self, name: str) -> str:
         """Return a field's submitted text, stripped."""

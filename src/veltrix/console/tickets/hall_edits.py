@@ -74,16 +74,16 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
     aisles = {count_up_to("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
     # In the plan's text, "_" is a gap, "= NAME" starts a section, and "[POOL]" sets the price area.
     seats = " ".join(
-        f"{number} _" if place in aisles else str(number) for place, number in enumerate(numbers, 1)
+        f"{number} _" if position in aisles else str(number) for position, number in enumerate(numbers, 1)
     )
-    name = " ".join(fields.get("section", "").split())
+    section_name = " ".join(fields.get("section", "").split())
     rows = _RANGE_WORD.sub("-", fields.get("rows", "").strip())
-    if len(name) > limits.SECTION_NAME_MAX_CHARS:
+    if len(section_name) > limits.SECTION_NAME_MAX_CHARS:
         raise invalid_body(FieldFault("/section", "too_long", {"most": limits.SECTION_NAME_MAX_CHARS}))
     if not rows:
         raise invalid_body(FieldFault("/rows", "missing"))
     existing_seats = list(hall.spots.values()) if hall else []
-    section_seats = [seat for seat in existing_seats if seat.section == name]
+    section_seats = [seat for seat in existing_seats if seat.section == section_name]
     pools = [
         DEFAULT_POOL,
         *(seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL),
@@ -92,9 +92,11 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         rows = f"1-{rows}"
     if fields.get("tables"):
         rows = ",".join(TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in rows.split(","))
-    before = write_hall(hall.sections).splitlines() if hall else []
+    existing_lines = write_hall(hall.sections).splitlines() if hall else []
     with hall_errors_at("rows"):
-        return write_hall(parse_sections([*before, f"= {name}", f"[{pools[-1]}]", f"{rows}: {seats}"]))
+        return write_hall(
+            parse_sections([*existing_lines, f"= {section_name}", f"[{pools[-1]}]", f"{rows}: {seats}"])
+        )
 
 
 def count_up_to(field: str, text: str, maximum: int) -> int:
@@ -131,7 +133,10 @@ def selected_seats(section: Section, selection: str) -> list[Seat]:
 
 
 def _parse_rows_and_numbers(section: Section, lines: Iterable[str]) -> set[tuple[str, str]]:
-    """Parse lines into row names and seat numbers. A name that no row has stands for a table."""
+    """Parse lines into (row name, seat number) pairs.
+
+    A name that matches no row is read as a table's name.
+    """
     try:
         seats = Hall(parse_sections(lines)).spots.values()
     except HallError:
@@ -170,7 +175,8 @@ def _edited_row(row: Row, keys: Container[str], edit: SeatEdit) -> Row:
         if is_selected:
             # Edit from the aisle inwards, so that a wheelchair space lies at the aisle.
             has_aisle_right = not any(row.cells[len(cells) + len(run) :][:1])
-            step = -1 if has_aisle_right and any(cells[-1:]) else 1
+            has_seat_left = any(cells[-1:])
+            step = -1 if has_aisle_right and has_seat_left else 1
             run = list(_edited_run(filter(None, run[::step]), edit))[::step]
         cells += run
     return replace(row, cells=tuple(cells))

@@ -69,14 +69,14 @@ class HallPages:
             hall, seats = _selection(event, fields)
             if "area" not in fields:
                 return _area_dialog(visitor, event, fields)
-            taken = {WHEELCHAIR_POOL, *(pool.key for pool in event.pools)}
-            area = fields["area"] or unique_key(short_name(fields.get("title", "")) or "area", taken)
-            changed = with_hall(event, with_edit(hall, seats, into_area(area)))
-            patch = hall_patch(event, changed)
+            used_keys = {WHEELCHAIR_POOL, *(pool.key for pool in event.pools)}
+            area = fields["area"] or unique_key(short_name(fields.get("title", "")) or "area", used_keys)
+            edited_event = with_hall(event, with_edit(hall, seats, into_area(area)))
+            patch = hall_patch(event, edited_event)
             if all(pool.key != area for pool in event.pools):
                 # `with_hall` may have given the new area the key of an area that it replaces.
-                area = parse_hall(changed.hall or "").spots[seats[0].key].pool
-                patch |= area_ticket_patch(changed, area, fields, visitor.fmt.now_ms)
+                area = parse_hall(edited_event.hall or "").spots[seats[0].key].pool
+                patch |= area_ticket_patch(edited_event, area, fields, visitor.fmt.now_ms)
             return await _save(visitor, event, patch, fields)
 
     @console_page("GET", f"{_PLAN}/rows", "newRows", Scope.WRITE)
@@ -90,8 +90,8 @@ class HallPages:
         if "preview" in fields:
             return _rows_dialog(visitor, event, fields)
         with on_problem(_rows_dialog, visitor, event, fields), hall_errors_at("rows"):
-            changed = with_hall(event, with_rows(_hall(event), fields))
-            return await _save(visitor, event, hall_patch(event, changed), fields)
+            edited_event = with_hall(event, with_rows(_hall(event), fields))
+            return await _save(visitor, event, hall_patch(event, edited_event), fields)
 
     @console_page("GET", f"{_PLAN}/text", "seatingText", Scope.WRITE)
     async def text(self, visitor: Visitor) -> HttpResponse:
@@ -105,12 +105,12 @@ class HallPages:
     async def save_text(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         with on_problem(_text_dialog, visitor, event, fields), hall_errors_at("hall"):
-            changed = with_hall(event, fields.get("hall", "").replace("\r\n", "\n"))
-            if fields.get("version") != str(event.version) and changed.hall != event.hall:
+            edited_event = with_hall(event, fields.get("hall", "").replace("\r\n", "\n"))
+            if fields.get("version") != str(event.version) and edited_event.hall != event.hall:
                 raise Problem("precondition_failed")
             if "preview" in fields:
                 return _text_dialog(visitor, event, fields)
-            return await _save(visitor, event, hall_patch(event, changed), fields)
+            return await _save(visitor, event, hall_patch(event, edited_event), fields)
 
     @console_page("GET", f"{_PLAN}/import", "seatingImport", Scope.WRITE)
     async def import_form(self, visitor: Visitor) -> HttpResponse:
@@ -162,11 +162,11 @@ def _render(
     **values: object,
 ) -> HttpResponse:
     """Render a seating page, showing errors without a matching field at the form's main field."""
-    main = next((name for name in ("selection", "rows", "hall") if name in fields), "file")
+    main_field = next((name for name in ("selection", "rows", "hall") if name in fields), "file")
     faults: dict[str, str] = {}
     for pointer, text in visitor.faults(problem).items():
         faults.setdefault(
-            next((part for part in pointer.split("/") if part in fields and part != "key"), main), text
+            next((part for part in pointer.split("/") if part in fields and part != "key"), main_field), text
         )
     names = area_names(event, visitor.text["seating"]["areas"])
     return visitor.page(
@@ -186,12 +186,12 @@ def _render(
 async def _plan_page(
     visitor: Visitor, event: EventOut, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
-    hall, tickets = _hall(event), dict[str, list[CategoryOut]]()
+    hall, types_by_area = _hall(event), dict[str, list[CategoryOut]]()
     for ticket in ticket_types(event):
         if not ticket.is_extra and not (
             ticket.last.hidden and is_over(ticket.last.closes_at, visitor.fmt.now_ms)
         ):
-            tickets.setdefault(area_of(event, ticket), []).append(ticket.last)
+            types_by_area.setdefault(area_of(event, ticket), []).append(ticket.last)
     section = hall and _section(hall, fields)
     return _render(
         visitor,
@@ -201,7 +201,7 @@ async def _plan_page(
         problem,
         hall=hall,
         section=section,
-        tickets=tickets,
+        tickets=types_by_area,
         taken=await taken_seat_keys(visitor, event),
     )
 
@@ -255,10 +255,12 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
     with suppress(KeyError, ValueError):
         upload = upload._replace(content=b64decode(upload.fields["content"]))
     letters = map(column_letters, range(limits.SPREADSHEET_COLUMNS_MAX))
-    chosen = ",".join(upload.fields.get(f"column.{letter}", "") for letter in letters).rstrip(",")
+    column_mapping = ",".join(upload.fields.get(f"column.{letter}", "") for letter in letters).rstrip(",")
     fields, unused, hall, problem = {}, [], None, None
     try:
-        plan = await post_file(visitor, SeatingPlanOut, "/v1/seating-plans", upload, {"columns": chosen})
+        plan = await post_file(
+            visitor, SeatingPlanOut, "/v1/seating-plans", upload, {"columns": column_mapping}
+        )
     except UnreadablePlan as error:
         if not error.columns:
             raise

@@ -35,14 +35,19 @@ def with_hall(event: EventOut, text: str) -> EventOut:
     removed = [pool for pool in price_areas(event) or [house_pool(event)] if pool and pool not in areas]
     added = [pool for pool in areas if pool not in capacities and pool != WHEELCHAIR_POOL]
     changed = replace(event, hall=text)
-    for old, new in zip((pool for pool in removed if pool != WHEELCHAIR_POOL), added, strict=False):
-        changed = _with_successor(changed, old, new)
+    for old_pool, new_pool in zip((pool for pool in removed if pool != WHEELCHAIR_POOL), added, strict=False):
+        changed = _with_successor(changed, old_pool, new_pool)
     resized = {pool.key: 0 if pool.key in removed else pool.capacity for pool in changed.pools}
     resized |= price_areas(changed)
-    for before, ticket in zip(ticket_types(event), ticket_types(changed), strict=True):
-        old, new = seats_pool(event, before), seats_pool(changed, ticket)
-        if old and new and ticket.pool in capacities and capacities[ticket.pool] >= capacities[old]:
-            resized[ticket.pool] = resized[new]  # it has no limit of its own
+    for old_type, new_type in zip(ticket_types(event), ticket_types(changed), strict=True):
+        old_pool, new_pool = seats_pool(event, old_type), seats_pool(changed, new_type)
+        if (
+            old_pool
+            and new_pool
+            and new_type.pool in capacities
+            and capacities[new_type.pool] >= capacities[old_pool]
+        ):
+            resized[new_type.pool] = resized[new_pool]  # the type has no limit of its own
     return replace(changed, pools=[PoolOut(key, capacity) for key, capacity in resized.items()])
 
 
@@ -86,4 +91,4 @@ def area_ticket_patch(event: EventOut, area: str, submitted: Fields, now_ms: int
         "open": "1",
     }
     fields |= {prefix + name: text for name, text in row_fields.items()}
-    return patch_of(fields, event, now_ms, Sales({}, {})).body
+    return patch_of(fields, event, now_ms, Sales(taken={}, wanted={})).body

@@ -102,7 +102,7 @@ class TicketPages:
                 faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
                 return await _page(visitor, event, fields, problem, faults)
             is_merged = submitted.get("version", str(event.version)) != str(event.version)
-            asks_for_methods = patch.is_first_price and event.status != "draft"  # a draft has its checklist
+            asks_for_methods = patch.is_first_price and event.status != "draft"  # drafts ask when opening
             page = "settings/methods?from=first_price" if asks_for_methods else "tickets"
             return visitor.redirect(f"/console/events/{event.id}/{page}", "merged" if is_merged else "saved")
         raise Problem("event_busy")
@@ -159,7 +159,7 @@ async def _confirmation(
     rows = TicketsView(visitor, event, sales).rows[letter]
     title = next((row.title for row in rows if row.name == submitted["row"]), "")
     return ask_confirmation(
-        visitor, event, submitted, "delete_ticket" if letter in "tx" else "delete_code", 0, title
+        visitor, event, submitted, "delete_ticket" if letter in "tx" else "delete_code", people=0, who=title
     )
 
 
@@ -174,32 +174,36 @@ async def _page(
 ) -> HttpResponse:
     view, faults = TicketsView(visitor, event, await _sales(visitor, event)), faults or {}
     fields = fields | {"lang": visitor.language}
-    form = {"key": visitor.new_key(), "version": event.version}
+    hidden_inputs = {"key": visitor.new_key(), "version": event.version}
     # Hashes of the stored values, by which saving detects concurrent edits.
-    form["seen"] = field_hashes(_fields(visitor, event), event.version)
+    hidden_inputs["seen"] = field_hashes(_fields(visitor, event), event.version)
     row, dialog = _open_row_or_dialog(fields, faults)
     visible_prefixes = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
     # The errors whose input is not visible on the page.
-    unplaced = [
+    hidden_field_errors = [
         " · ".join(filter(None, (_title_of(view, fields, name), text)))
         for name, text in faults.items()
         if not name.startswith(visible_prefixes) or name.endswith(".gone")
     ]
-    values = {"event": event, "fields": fields, "faults": faults, "view": view, "form": form}
+    context = {"event": event, "fields": fields, "faults": faults, "view": view, "form": hidden_inputs}
     if dialog:
-        values |= {"dialog": dialog, "currencies": CURRENCIES, "discounts_max": limits.QUANTITY_DISCOUNTS_MAX}
-        return visitor.page("ticket_limits.html", problem, unplaced=unplaced, **values)
+        context |= {
+            "dialog": dialog,
+            "currencies": CURRENCIES,
+            "discounts_max": limits.QUANTITY_DISCOUNTS_MAX,
+        }
+        return visitor.page("ticket_limits.html", problem, unplaced=hidden_field_errors, **context)
     editor = row and view.editor(row, fields, faults)
     return visitor.page(
         "tickets.html",
         problem,
-        unplaced=unplaced,
+        unplaced=hidden_field_errors,
         editor=editor,
         added=added,
         refused=await refused_price_of(visitor, event),
         course=await course_prices(visitor, event),
         tax_hint=await receipts_hint(visitor) if editor else "",
-        **values,
+        **context,
     )
 
 
@@ -208,7 +212,7 @@ def _open_row_or_dialog(fields: Fields, faults: dict[str, str]) -> tuple[Row | N
     if (row := open_row(fields)) or fields.get("dialog") in _DIALOGS:
         return row, "" if row else fields["dialog"]
     first_error = "" if "action" in fields else next(iter(faults), "")
-    dialog = next((name for name, starts in _DIALOGS.items() if first_error.startswith(starts)), "")
+    dialog = next((name for name, prefixes in _DIALOGS.items() if first_error.startswith(prefixes)), "")
     is_in_row = not dialog and first_error.startswith(LETTERS) and not first_error.endswith(".gone")
     return Row(fields, {}, first_error.partition(".")[0] + ".") if is_in_row else None, dialog
 

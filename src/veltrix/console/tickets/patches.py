@@ -90,11 +90,11 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
     is_first_price = parser.costs and not any(ticket.may_cost for ticket in ticket_types(event))
     if parser.costs and (is_first_price or event.payment is None):
         body |= default_payment(event)
-    before = msgspec.to_builtins(event)
-    before |= {
+    stored = msgspec.to_builtins(event)
+    stored |= {
         _CODES[letter]: [*map(code_request_body, existing)] for letter, existing in codes_of(event).items()
     }
-    changed = {name: value for name, value in body.items() if value != before.get(name)}
+    changed = {name: value for name, value in body.items() if value != stored.get(name)}
     error_fields = {
         "/seats_per_registration": "seats_each",
         "/seats_per_person": "seats_person",
@@ -107,11 +107,11 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         error_fields |= {
             f"/quantity_discounts/{index}/{name}": row.prefix + name for name in ("percent", "min_tickets")
         }
-    is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(before, now_ms)
+    is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(stored, now_ms)
     if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
-        return Patch(changed, error_fields, "", is_first_price)
-    question = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
-    return Patch(changed, error_fields, question, is_first_price)
+        return Patch(changed, error_fields, is_first_price=is_first_price)
+    confirmation = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
+    return Patch(changed, error_fields, confirmation, is_first_price)
 
 
 def default_payment(event: EventOut) -> dict[str, Any]:
@@ -152,7 +152,7 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
 def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -> Iterator[dict[str, Any]]:
     """Yield the request bodies of the kept and new access codes (`letter` "c") or code batches ("b")."""
     existing = {key_of(code): code_request_body(code) for code in codes_of(event)[letter]}
-    taken = {*existing}
+    used_keys = {*existing}
     for row in form.rows(letter):
         code = existing.get(row.text("key"))
         if not _is_kept(row):
@@ -160,8 +160,8 @@ def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -
         if code is None and letter == "c":
             code = {"code": row.text("code") or ParseFailure("missing"), "uses": None, **_NEW_CODE}
         elif code is None:
-            key = unique_key(short_name(row.text("label")) or "codes", taken)
-            taken.add(key)
+            key = unique_key(short_name(row.text("label")) or "codes", used_keys)
+            used_keys.add(key)
             code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE}
         code = code_of(row, code, currency_of(event), event.time_zone)
         if parser.chosen(row) != parser.chosen(row, before=True):
@@ -223,10 +223,10 @@ def _open_to_all(
 
     The restriction moves from the codes to each ticket type's `needs_code`; all codes remain valid.
     """
-    closed = closed_to_public(event)
+    locked_keys = closed_to_public(event)
     is_event_locked = event.needs_access_code
     if not any(
-        parser.is_public(ticket_type) and (is_event_locked or ticket_type["key"] in closed)
+        parser.is_public(ticket_type) and (is_event_locked or ticket_type["key"] in locked_keys)
         for ticket_type in parser.categories
     ):
         return
@@ -239,7 +239,7 @@ def _open_to_all(
 
 def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     """Update the ticket type keys in check-in lists, questions and time slots."""
-    lists = [
+    check_in_lists = [
         msgspec.to_builtins(entry)
         | {"categories": _updated_keys(entry.categories, parser, plain(entry.title))}
         for entry in event.check_in_lists
@@ -249,20 +249,25 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
         | {"categories": _updated_keys(question.categories, parser, plain(question.label))}
         for question in event.form.questions
     ]
-    parts: dict[str, Any] = {"check_in_lists": lists, "programme": msgspec.to_builtins(event.programme)}
-    timed = {key for item in event.programme if item.slots for key in item.slots.categories}
-    tickets = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
+    parts: dict[str, Any] = {
+        "check_in_lists": check_in_lists,
+        "programme": msgspec.to_builtins(event.programme),
+    }
+    slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+    admission_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
     for item, body in zip(event.programme, parts["programme"], strict=True):
         if item.slots:
             keys = item.slots.categories
-            if tickets <= set(keys):  # slots that cover all ticket types also cover new types
+            if admission_keys <= set(keys):  # slots that cover all ticket types also cover new types
                 keys = keys + [
                     ticket_type["key"]
                     for ticket_type in parser.categories
-                    if is_for_people(ticket_type) and ticket_type["key"] not in timed
+                    if is_for_people(ticket_type) and ticket_type["key"] not in slot_type_keys
                 ]
-            kept = _updated_keys(keys, parser, plain(item.title))
-            body["slots"]["categories"] = [*dict.fromkeys(kept)] if isinstance(kept, list) else kept
+            updated_keys = _updated_keys(keys, parser, plain(item.title))
+            body["slots"]["categories"] = (
+                [*dict.fromkeys(updated_keys)] if isinstance(updated_keys, list) else updated_keys
+            )
     if questions != msgspec.to_builtins(event.form.questions):
         parts["form"] = {"version": event.form.version + 1, "questions": questions}
     return parts

@@ -46,37 +46,41 @@ def row_fields(event: EventOut, view: SlotRowView) -> Fields:
     }
 
 
-def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
+def named_rows(lines: str, used_keys: set[str]) -> list[tuple[str, str, str]]:
     """Parse lines such as `Mathematics, Room 12` into a unique key, a title and a location each.
 
-    The new keys are added to `taken`. Raises `Problem`.
+    The new keys are added to `used_keys`. Raises `Problem`.
     """
-    rows, filled = [], [text for line in lines.splitlines() if (text := line.strip(" \t,"))]
-    if len(filled) > limits.PROGRAMME_MAX:
+    rows, nonempty_lines = [], [text for line in lines.splitlines() if (text := line.strip(" \t,"))]
+    if len(nonempty_lines) > limits.PROGRAMME_MAX:
         raise invalid_body(
-            FieldFault("/titles", "many_entries", {"count": len(filled), "most": limits.PROGRAMME_MAX})
+            FieldFault(
+                "/titles", "many_entries", {"count": len(nonempty_lines), "most": limits.PROGRAMME_MAX}
+            )
         )
-    for line in filled:
-        title, comma, place = line.replace("\t", ",").rpartition(",")
-        title, place = (title.strip(), place.strip()) if comma else (place, "")
+    for line in nonempty_lines:
+        title, comma, location = line.replace("\t", ",").rpartition(",")
+        title, location = (title.strip(), location.strip()) if comma else (location, "")
         # Leave four characters for a numeric suffix.
-        key = unique_key(short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", taken)
-        taken.add(key)
-        rows.append((key, title, place))
+        key = unique_key(
+            short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", used_keys
+        )
+        used_keys.add(key)
+        rows.append((key, title, location))
     return rows
 
 
 def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
     """Return a patch that adds a row of slots for each line of the field `titles`. Raises `Problem`."""
-    taken = {item.slots.key for item in event.programme if item.slots}
-    taken |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
-    body, rows = _editable(event), named_rows(form.text("titles"), taken)
+    used_keys = {item.slots.key for item in event.programme if item.slots}
+    used_keys |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
+    body, rows = _editable(event), named_rows(form.text("titles"), used_keys)
     if not rows:
         raise invalid_body(FieldFault("/titles", "missing"))
     type_keys = _ticket_type_keys(event, body, form, addon_title)
-    for key, title, place in rows:
+    for key, title, location in rows:
         item = {"title": None, "slots": {"key": key, "categories": type_keys, "place": None}}
-        body["programme"].append(_fill_item(item, row_times(event, form), form, title, place))
+        body["programme"].append(_fill_item(item, row_times(event, form), form, title, location))
     return _patch(event, body)
 
 
@@ -155,14 +159,14 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> li
     return [key]
 
 
-def _fill_item(item: _Body, times: RowTimes, form: Row, title: str, place: str) -> _Body:
+def _fill_item(item: _Body, times: RowTimes, form: Row, title: str, location: str) -> _Body:
     if not title:
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)
     item |= times.item | {"title": edited_text(item["title"], title, form.language)}
     item["slots"] |= times.slots | {
         "capacity": valid_number(form.whole("capacity"), "capacity"),
-        "place": edited_text(item["slots"]["place"], place, form.language),
+        "place": edited_text(item["slots"]["place"], location, form.language),
         "once": bool(form.text("once")),
         "weekdays": [number for number in range(1, 8) if form.text(f"weekday.{number}")],
     }
@@ -189,7 +193,8 @@ def _patch(event: EventOut, body: _Body) -> _Body:
 def _slot_capacity(body: _Body, pool: str) -> int:
     """Return the total slot capacity of a pool's ticket types; 0 unless all of them need a slot.
 
-    A ticket that is valid on no day needs an add-on's slot.
+    A type with empty `days` and no slots of its own admits only to slots booked as add-ons, so those slots
+    count.
     """
     slot_type_keys = {key for row in _rows(body) for key in row["categories"]}
     addons = slot_type_keys & {

@@ -53,11 +53,11 @@ class SlotPages:
     @console_page("GET", "/events/{event}/slots/new", "newSlots", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
-        first = event.days[0] if event.days else event
-        fields = {"time": first.starts_at[11:16], "until": first.ends_at[11:16], "once": "1"}
+        first_day = event.days[0] if event.days else event
+        fields = {"time": first_day.starts_at[11:16], "until": first_day.ends_at[11:16], "once": "1"}
         if rows := await read_slot_rows(visitor, event):  # a new row usually has the same times
-            *_, last = rows.values()
-            fields = row_fields(event, last) | {"kind": _kind_of(event, last)}
+            *_, last_row = rows.values()
+            fields = row_fields(event, last_row) | {"kind": _kind_of(event, last_row)}
         return await _form(
             visitor, event, None, fields | {f"for.{ticket.key}": "1" for ticket in ticket_types(event)}
         )
@@ -226,11 +226,11 @@ async def _form(
     ]
     faults, fallback = {}, "title" if row else "titles"
     for pointer, text in visitor.faults(problem).items():
-        name = _FIELD_OF.get(last := pointer.rpartition("/")[2], last)
+        name = _FIELD_OF.get(api_field := pointer.rpartition("/")[2], api_field)
         faults[name if name in fields and name != "key" else fallback] = text
-    resolved = ""
-    with suppress(Problem):  # saving explains the fault
-        resolved = _format_times(visitor, event, _submitted_times(event, row, fields))
+    times_preview = ""
+    with suppress(Problem):  # invalid times are reported when the form is saved
+        times_preview = _format_times(visitor, event, _submitted_times(event, row, fields))
     return visitor.page(
         "slot_form.html",
         problem,
@@ -242,7 +242,7 @@ async def _form(
         days=days or programme_days(visitor, event),
         currency=currency_of(event),
         tickets=[ticket.last for ticket in ticket_types(event) if not ticket.is_extra],
-        resolved=resolved,
+        resolved=times_preview,
     )
 
 

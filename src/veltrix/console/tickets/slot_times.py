@@ -37,19 +37,26 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
 
     `previous_start` is the local start time of the row being edited, if any.
     """
-    begins, until = _parse_time_field(form, "time"), _parse_time_field(form, "until")
+    start_time, end_time = _parse_time_field(form, "time"), _parse_time_field(form, "until")
     day = next((day for day in event.days if day.key == form.text("day")), None)
-    starts, ends = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))
+    day_start, day_end = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))
     first_date = date.fromisoformat(event.starts_at[:10])
-    day_number = (starts.date() - first_date).days + 1 if day else valid_number(form.whole("day") or 1, "day")
+    day_number = (
+        (day_start.date() - first_date).days + 1 if day else valid_number(form.whole("day") or 1, "day")
+    )
     day_number = min(max(1, day_number), limits.PROGRAMME_DAYS_MAX)
-    chosen = datetime.combine(starts.date() if day else first_date + (day_number - 1) * _DAY, begins)
-    default_next_date = is_night(f"{begins:%H:%M}", starts.isoformat())
-    # The chosen date counts, except for the small hours of a period that begins on the evening before.
-    is_overnight = chosen < starts and chosen + _DAY < ends < starts + _DAY
-    stays_in_night = bool(day) and previous_start[:10] == f"{(chosen + _DAY).date()}"
-    next_date = is_overnight or (default_next_date and (chosen.date() == first_date or stays_in_night))
-    period = resolve_period(chosen.date() + next_date * _DAY, begins, until, event.time_zone)
+    slot_start = datetime.combine(
+        day_start.date() if day else first_date + (day_number - 1) * _DAY, start_time
+    )
+    default_next_date = is_night(f"{start_time:%H:%M}", day_start.isoformat())
+    # Slots after midnight fall on the next calendar date: at an event from Friday 20:00 to Saturday 04:00,
+    # "Friday, 01:00" means Saturday 01:00.
+    is_overnight = slot_start < day_start and slot_start + _DAY < day_end < day_start + _DAY
+    was_after_midnight = bool(day) and previous_start[:10] == f"{(slot_start + _DAY).date()}"
+    next_date = is_overnight or (
+        default_next_date and (slot_start.date() == first_date or was_after_midnight)
+    )
+    period = resolve_period(slot_start.date() + next_date * _DAY, start_time, end_time, event.time_zone)
     if period.minutes <= 0:
         raise invalid_body(FieldFault("/time", "skipped_time"))
     minutes = valid_number(form.whole("minutes") or period.minutes, "minutes")
@@ -64,7 +71,7 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     )
     return RowTimes(
         range(starts_ms, starts_ms + count * length_ms, length_ms),
-        {"time": f"{begins:%H:%M}", "day": day_number}
+        {"time": f"{start_time:%H:%M}", "day": day_number}
         | ({} if next_date == default_next_date else {"next_date": next_date}),
         {"minutes": minutes, "count": count, "day": day and day.key},
     )

@@ -16,22 +16,22 @@ def with_part(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
     first, others = parts[:1], parts[1:]
     if not (row.text("part") or row.text("part_price")):
         return others
-    before = first[0]["title"] if first else None
+    stored_title = first[0]["title"] if first else None
     part = {
-        "title": edited_text(before, row.text("part") or "–", row.language),
+        "title": edited_text(stored_title, row.text("part") or "–", row.language),
         "amount_minor": row.amount("part_price", ticket_type["price"]["currency"]),
         "tax_percent": row.percent("part_tax"),
     }
     return [part, *others]
 
 
-def scaled_parts(last: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
+def scaled_parts(final_step: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
     """Scale the tax parts of the last price step proportionally to an earlier price."""
-    usual_minor = last["price"]["amount_minor"]
-    numbers = [usual_minor, price_minor, *(part["amount_minor"] for part in last["tax_parts"])]
-    if not usual_minor or not all(isinstance(number, int) for number in numbers):
+    regular_minor = final_step["price"]["amount_minor"]
+    numbers = [regular_minor, price_minor, *(part["amount_minor"] for part in final_step["tax_parts"])]
+    if not regular_minor or not all(isinstance(number, int) for number in numbers):
         return []
     return [
-        part | {"amount_minor": part["amount_minor"] * price_minor // usual_minor}
-        for part in last["tax_parts"]
+        part | {"amount_minor": part["amount_minor"] * price_minor // regular_minor}
+        for part in final_step["tax_parts"]
     ]

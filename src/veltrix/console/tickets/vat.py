@@ -60,10 +60,10 @@ class VatPages:
 
 def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
     """Return the ticket types with a new VAT rate. Those with a custom rate keep it, unless `rate` is 0."""
-    kept = {key for ticket in with_own_vat(event) for key in ticket.keys} if rate else set()
+    custom_rate_keys = {key for ticket in with_own_vat(event) for key in ticket.keys} if rate else set()
     type_bodies: list[dict[str, Any]] = msgspec.to_builtins(event.categories)
     for type_body in type_bodies:
-        if type_body["key"] not in kept:
+        if type_body["key"] not in custom_rate_keys:
             type_body["tax_percent"] = rate
         if not rate:
             type_body["tax_parts"] = [part | {"tax_percent": 0} for part in type_body["tax_parts"]]

@@ -110,6 +110,7 @@ class Editor(NamedTuple):
     siblings: Fields
     """For a new row, the `key` fields of the existing rows of its kind, after which it is numbered."""
     tax: str
+    """The VAT percentage to show in the form."""
     only: str
     """The key of the first selected ticket type, for a code that applies to a single type."""
 
@@ -148,8 +149,8 @@ class TicketsView:
             for ticket in types
         }
         self.costs = any(ticket.may_cost for ticket in self._types)
-        timed = {key for item in event.programme if item.slots for key in item.slots.categories}
-        self.free_slot_extras = timed - {ticket.key for ticket in types if ticket.may_cost}
+        slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+        self.free_slot_extras = slot_type_keys - {ticket.key for ticket in types if ticket.may_cost}
         self.rows = {
             "t": [self._ticket_row("t", ticket) for ticket in self._types if not ticket.is_extra],
             "x": [self._ticket_row("x", ticket) for ticket in self._types if ticket.is_extra],
@@ -161,17 +162,17 @@ class TicketsView:
 
     def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
         letter, key, requested = row.prefix[0], row.text("key"), row.text("options").split()
-        chosen = [name for name in self.names if row.text(f"for.{name}")]
+        checked_types = [name for name in self.names if row.text(f"for.{name}")]
         # The option `for` selects ticket types. A code for a single type uses the field `only` instead.
-        used = {"for"} if len(chosen) > (0 if letter == "x" else 1) else set()
+        used_options = {"for"} if len(checked_types) > (0 if letter == "x" else 1) else set()
         if any(row.text(f"day.{day}") for day in self.days) or f"{row.prefix}days" in faults:
-            used.add("days")
+            used_options.add("days")
         has_own_vat = key in self._own_vat or "tax" in requested or f"{row.prefix}tax" in faults
         for option, names in _OPTIONS[letter].items():
             if any(row.text(name) or row.prefix + name in faults for name in names):
-                used.add(option)
-        used = used - {"tax"} | ({"tax"} if has_own_vat else set())
-        options = [option for option in _OPTIONS[letter] if option in used or option in requested]
+                used_options.add(option)
+        used_options = used_options - {"tax"} | ({"tax"} if has_own_vat else set())
+        options = [option for option in _OPTIONS[letter] if option in used_options or option in requested]
         steps = {
             name: name in requested or any(step.text(part) for part in STEP_FIELDS)
             for step in row.rows("s")
@@ -193,7 +194,7 @@ class TicketsView:
             steps,
             {name: text for name, text in siblings.items() if text},
             row.text("tax") or default_tax,
-            next(iter(chosen), ""),
+            next(iter(checked_types), ""),
         )
 
     def pools(self, fields: Fields) -> dict[str, str]:
@@ -201,9 +202,9 @@ class TicketsView:
         labels = {}
         for row in Row(fields, {}).rows("p"):
             pool = row.text("key")
-            users = [self.names[ticket.key] for ticket in self._types if pool in ticket.last.pools]
-            is_house = pool == house_pool(self._event)
-            names = self._words["all_tickets"] if is_house else ", ".join(users) or pool
+            type_names = [self.names[ticket.key] for ticket in self._types if pool in ticket.last.pools]
+            is_venue_pool = pool == house_pool(self._event)
+            names = self._words["all_tickets"] if is_venue_pool else ", ".join(type_names) or pool
             labels[row.prefix] = self.days.get(pool, names)
         return labels
 
@@ -265,9 +266,9 @@ class TicketsView:
         currency = ticket_type.price.currency
         if ticket_type.minimum_minor is None:
             return self._fmt.price(ticket_type.price.amount_minor, currency)
-        least = self._fmt.money(ticket_type.minimum_minor, currency)
+        minimum = self._fmt.money(ticket_type.minimum_minor, currency)
         return str(
-            self._words["price_from" if ticket_type.minimum_minor else "price_open"].format(least=least)
+            self._words["price_from" if ticket_type.minimum_minor else "price_open"].format(least=minimum)
         )
 
     def _details(self, ticket: SteppedTicketType) -> Iterator[str]:
@@ -282,10 +283,12 @@ class TicketsView:
             yield ", ".join(self.days[key] for key in last.days)
         for step in ticket.steps:
             if not is_over(step.closes_at, fmt.now_ms):
-                ends = [fmt.deadline(step.closes_at, zone)] if step.closes_at else []
+                end_conditions = [fmt.deadline(step.closes_at, zone)] if step.closes_at else []
                 if pool := step_pool(step, last):
-                    ends.append(words["first"].format(count=self._capacities[pool] // ticket.seat_count))
-                yield f"{self._price(step)} {words['or'].join(ends)}".strip()
+                    end_conditions.append(
+                        words["first"].format(count=self._capacities[pool] // ticket.seat_count)
+                    )
+                yield f"{self._price(step)} {words['or'].join(end_conditions)}".strip()
         if last.opens_at and not is_over(last.opens_at, fmt.now_ms):
             yield words["sale_starts"].format(time=fmt.when(last.opens_at, zone, short=True))
         if last.closes_at and not is_over(last.closes_at, fmt.now_ms):
@@ -300,7 +303,7 @@ class TicketsView:
             yield words["own_vat"].format(rate=self._percent(rate)) if rate else words["no_vat"]
 
     def _code_row(self, letter: str, code: Code, number: int) -> RowView:
-        text = code.code or "" if isinstance(code, AccessCodeOut) and self._shows_codes else ""
+        text = (code.code or "") if isinstance(code, AccessCodeOut) and self._shows_codes else ""
         details = [code.label if text else "", self._effect(code)]
         if code.closes_at:
             day = self._fmt.day(day_before(code.closes_at, self._event.time_zone), self._event.time_zone)

@@ -6,8 +6,8 @@ registration's tickets has a separate `order` id here, so that their money stays
 An account holds only the current state; each change is a journal row (`journal.py`). Amounts are in minor
 units of the registration's currency, and `seat` fields hold ticket numbers.
 
-The `array_like` types cannot get new fields: even a default would change the bytes of released rules. Add a
-field to `Account` instead, which omits defaults.
+The `array_like` types cannot get new fields: even a default is serialized, so replaying an existing command
+log would give different bytes. Add a field to `Account` instead, which omits defaults.
 """
 
 from __future__ import annotations
@@ -204,7 +204,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         if not (test_ids := self.test_payments):
             return self
 
-        def real(parts: tuple[Funds, ...]) -> tuple[Funds, ...]:
+        def real_funds(parts: tuple[Funds, ...]) -> tuple[Funds, ...]:
             return tuple(part for part in parts if part.payment not in test_ids)
 
         covered = Counter[tuple[int, str, Pot]]()
@@ -218,10 +218,10 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
                 for charge in self.charges
                 if (rest_minor := charge.amount_minor - covered[charge.seat, charge.order, charge.pot]) > 0
             ),
-            funds=real(self.funds),
+            funds=real_funds(self.funds),
             payments=tuple(payment for payment in self.payments if payment.id not in test_ids),
             refunds=tuple(
-                replace(refund, parts=parts) for refund in self.refunds if (parts := real(refund.parts))
+                replace(refund, parts=parts) for refund in self.refunds if (parts := real_funds(refund.parts))
             ),
             disputes=tuple(dispute for dispute in self.disputes if dispute.payment not in test_ids),
         )
@@ -247,7 +247,9 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
         )
 
     def undecided_of_others(self, ticket_numbers: Container[int]) -> list[Funds]:
-        """Return the undecided funds that previous holders paid for these tickets, or too late for any."""
+        """Return previous holders' undecided funds for these tickets, and those that arrived too late to
+        pay for any ticket.
+        """
         own_payments = self._own_payments()
         return [
             funds

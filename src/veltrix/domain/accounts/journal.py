@@ -2,8 +2,8 @@
 
 A `Charge` changes what an order must pay. An `Entry` moves money between pots, the bookkeeping categories of
 `Pot`. Each fact (a recorded change of a registration) carries its rows, so all rows of a registration add up
-to `Account.booked()`. A correction is a new row. Rows hold ids, amounts and days, but no names or free text.
-`seat` fields hold ticket numbers, and `tax_bp` is a VAT rate in basis points.
+to its account without test payments. A correction is a new row. Rows hold ids, amounts and days, but no names
+or free text. `seat` fields hold ticket numbers, and `tax_bp` is a VAT rate in basis points.
 """
 
 from __future__ import annotations
@@ -124,6 +124,7 @@ def moves_cash(row: Charge | Entry) -> bool:
 def totals_of(row: Charge | Entry) -> Totals:
     if isinstance(row, Charge):
         return Totals(due_minor=row.amount_minor if row.pot in _CHARGED_POTS else 0)
+    # The net flow into each group of pots: positive if money enters the group, negative if it leaves.
     paid_minor, refundable_minor = (
         row.amount_minor * ((row.to_pot in pots) - (row.from_pot in pots))
         for pots in (_CHARGED_POTS, _REFUNDABLE_POTS)
@@ -132,8 +133,8 @@ def totals_of(row: Charge | Entry) -> Totals:
     if row.kind in CHARGEBACK_KINDS:
         return Totals(withdrawn_minor=-cash_minor)
     if row.kind in (EntryKind.PAYMENT, EntryKind.REVERSAL):
-        return Totals(cash_minor, 0, -paid_minor, refundable_minor)
-    return Totals(0, -cash_minor, -paid_minor, refundable_minor)
+        return Totals(received_minor=cash_minor, due_minor=-paid_minor, refund_minor=refundable_minor)
+    return Totals(returned_minor=-cash_minor, due_minor=-paid_minor, refund_minor=refundable_minor)
 
 
 class _Side(NamedTuple):
@@ -184,12 +185,12 @@ def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Itera
         if funds.payment in test_ids:
             origin = _Side(funds.pot, funds.seat, funds.order)
             yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
-    ended = tuple(
+    reversed_disputes = tuple(
         Dispute(dispute.payment, dispute.offset_minor)
         for dispute in account.disputes
         if dispute.payment in test_ids
     )
-    for payment, sides in _chargebacks(account, replace(account, disputes=ended)):
+    for payment, sides in _chargebacks(account, replace(account, disputes=reversed_disputes)):
         for origin, target, amount_minor in _matched(sides):
             yield from _entries(payments[payment], origin, target, amount_minor, today)
 
@@ -209,9 +210,9 @@ def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, .
 
 def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter[_Side]]]:
     """Yield each disputed payment with the change in the amount that the bank has withdrawn."""
-    earlier = {dispute.payment: dispute.withdrawn_minor for dispute in before.disputes}
+    withdrawn_before = {dispute.payment: dispute.withdrawn_minor for dispute in before.disputes}
     for dispute in after.disputes:
-        taken_minor = dispute.withdrawn_minor - earlier.get(dispute.payment, 0)
+        taken_minor = dispute.withdrawn_minor - withdrawn_before.get(dispute.payment, 0)
         kind = EntryKind.CHARGEBACK if taken_minor > 0 else EntryKind.CHARGEBACK_REVERSED
         sides = {_Side(Pot.DISPUTED, kind=kind): -taken_minor, _Side(Pot.OUTSIDE, kind=kind): taken_minor}
         yield dispute.payment, Counter(sides)

@@ -71,8 +71,10 @@ class Rescheduling:
 
 @dataclass(frozen=True, slots=True)
 class FollowEvent:
-    """Apply the event's last `Rescheduling` to a registration. Does nothing the second time. `event_version`
-    only distinguishes the commands of several reschedulings."""
+    """Apply the event's last `Rescheduling` to a registration. The command is idempotent.
+
+    `event_version` only distinguishes the commands of several reschedulings.
+    """
 
     registration: str
     event_version: int
@@ -286,7 +288,7 @@ class ConfirmPublication:
 
 @dataclass(frozen=True, slots=True)
 class GiveUpBeacon:
-    """Draw with the secret alone, because the beacon's round is overdue."""
+    """Run the draw from its secret alone, because the public randomness beacon's round is overdue."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -390,21 +392,20 @@ class ChangeSeats:
 
 @dataclass(frozen=True, slots=True)
 class Transfer:
-    """Transfer a registration or one ticket to another person, invalidating the old link and ticket codes.
-
-    `corrects` only fixes the same person's address or, with `order`, that of the order's former holder. With
-    `follows` (since rules 9), the correction applies in any status and ignores the per-person limit.
-    `friends` (rules 10 and earlier) are unclaimed tickets whose links stay valid.
-    """
+    """Transfer a registration or one ticket to another person, invalidating the old link and ticket codes."""
 
     registration: str
     person: str
     box: EncryptedPayload
     seat: int | None = None
     corrects: bool | UnsetType = UNSET
+    """Whether this only corrects the same person's e-mail address."""
     friends: tuple[int, ...] | UnsetType = UNSET
+    """The numbers of unclaimed tickets whose links stay valid; rules 10 and earlier."""
     follows: bool | UnsetType = UNSET
+    """Whether the correction applies in any status and ignores the per-person limit; since rules 9."""
     order: str | UnsetType = UNSET
+    """The order id of the former holder whose address is corrected."""
     invoiced: bool | UnsetType = UNSET
     """The order has an invoice, which another of its registrations holds."""
     mailbox: str | UnsetType = UNSET
@@ -464,16 +465,16 @@ class RemoveAttendee:
 
 @dataclass(frozen=True, slots=True)
 class AttributeKey:
-    """Record that a key also protects data of this person, so that erasing them destroys it.
-
-    `registration` is the one whose data it protected, or empty. `whole`: the data is only theirs, so the key
-    may be destroyed even while the registration uses it.
+    """Record that an encryption key also protects data of `person`, so that erasing the person destroys
+    it.
     """
 
     person: str
     key_id: str
     registration: str = ""
+    """The registration whose data the key protected, if any."""
     whole: bool = False
+    """Whether all the data is this person's, so that the key may be destroyed while still in use."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -506,7 +507,10 @@ class AddTicket:
 
 @dataclass(frozen=True, slots=True)
 class LeaveOccurrence:
-    """End a registration that `to` replaces. `seats` must be its active tickets, in any order."""
+    """Begin a rebooking to another occurrence: end the registration, which the registration `to` replaces.
+
+    `seats` must be the numbers of its active tickets, in any order.
+    """
 
     registration: str
     person: str
@@ -516,10 +520,11 @@ class LeaveOccurrence:
 
 @dataclass(frozen=True, slots=True)
 class JoinOccurrence:
-    """Take over what `LeaveOccurrence` handed over. `seats` correspond to that command's, one by one.
+    """Finish a rebooking: give the new registration the charges and funds released by `LeaveOccurrence`.
 
-    `confirm`: the hold is confirmed even if it is not paid, as the old registration was. `arranged` has the
-    arrangements of the old tickets, if any had one, and `discounts` an entry for each of them.
+    `seats` are the new tickets, in the order of `LeaveOccurrence.seats`. `confirm` confirms even an unpaid
+    hold, because the old registration was confirmed. `arranged` and `discounts` hold each old ticket's
+    payment arrangement and discount.
     """
 
     registration: str
@@ -570,6 +575,7 @@ class CorrectPass:
 
     registration: str
     more: int
+    """The number of additional visits; negative to remove visits."""
     until_ms: int | None = None
 
 
@@ -586,7 +592,7 @@ class Withdraw:
 
 @dataclass(frozen=True, slots=True)
 class ContinuePromotions:
-    """Continue promotions, or a draw, that did not fit into one decision."""
+    """Continue waitlist promotions, or a draw, that did not fit into one decision."""
 
 
 @dataclass(frozen=True, slots=True)

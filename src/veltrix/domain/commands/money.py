@@ -132,7 +132,10 @@ class BeginRefund:
 
 @dataclass(frozen=True, slots=True)
 class EndRefund:
-    """Record a refund's outcome. Amount, source and reference are repeated because old rules need them."""
+    """Record a refund's outcome.
+
+    The amount, source and reference repeat those of `BeginRefund`, because rules 10 and earlier need them.
+    """
 
     registration: str
     person: str
@@ -206,23 +209,21 @@ class ClosePayment:
 
 @dataclass(frozen=True, slots=True)
 class ReturnMoney:
-    """Decide to refund the tickets that a registration no longer has, or all if the event is cancelled.
-
-    `percent`: refund this share of the current tickets, which stay valid unless the event is cancelled.
-    `keep`: refund nothing more for the tickets that the registration no longer has.
-    `told`: one mail about several occurrences announces the decision (since rules 10).
-    `from_day`: refund a cancelled event from that day on.
-    `elsewhere`: only note that the organizer has refunded what was paid elsewhere.
-    `unused`: refund a cancelled event except for used tickets.
-    """
+    """Record the organizer's decision to refund cancelled tickets, or all tickets of a cancelled event."""
 
     registration: str
     percent: int | UnsetType = UNSET
+    """The percentage to refund of the current tickets, which stay valid unless the event is cancelled."""
     keep: bool | UnsetType = UNSET
+    """Whether the organizer instead keeps the remaining money for the cancelled tickets."""
     told: bool | UnsetType = UNSET
+    """Whether one mail about several occurrences announces the decision; since rules 10."""
     from_day: str | UnsetType = UNSET
+    """The first day to refund of a cancelled multi-day event."""
     elsewhere: bool | UnsetType = UNSET
+    """Whether to record only that the organizer has refunded money paid outside Veltrix."""
     unused: bool | UnsetType = UNSET
+    """Whether to refund only the unused tickets of a cancelled event."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,7 +80,10 @@ class Entries:
             return self._turn
         while self._late and self._late[0][1] not in self.undecided:
             heappop(self._late)
-        return Turn(self._late[0][1], self._late[0][0], None) if self._late else None
+        if not self._late:
+            return None
+        arrival, registration_id = self._late[0]
+        return Turn(registration_id, arrival, place=None)
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"

@@ -54,7 +54,10 @@ class Draw:
 
 
 class DrawPhase(StrEnum):
-    """`closed`: the time is up, and the order is not known yet. `drawing`: entries are being decided."""
+    """The stage of a draw.
+
+    In `closed` the ranking is still unknown; in `drawing` entries are being decided.
+    """
 
     OPEN = "open"
     CLOSED = "closed"

@@ -45,7 +45,7 @@ SKIPPED: Final = frozenset({EntryOutcome.WITHDRAWN, EntryOutcome.CANCELLED, Entr
 
 
 class Removal(StrEnum):
-    """How an entry left the open list, or stopped being what its entrant confirmed."""
+    """The reason why an entry was removed or altered before the list closed."""
 
     WITHDRAWN = "withdrawn_by_entrant"
     CANCELLED = "cancelled_by_organizer"
@@ -148,9 +148,9 @@ def winners(order: Iterable[str], seats: Seats, requests: Mapping[str, Seats]) -
     """
     won = set()
     for entry in order:
-        left = tuple(free - requested for free, requested in zip(seats, requests[entry], strict=True))
-        if min(left) >= 0:
-            seats = left
+        remaining = tuple(free - requested for free, requested in zip(seats, requests[entry], strict=True))
+        if min(remaining) >= 0:
+            seats = remaining
             won.add(entry)
     return won
 

@@ -38,7 +38,7 @@ class Counters:
     seats_skipped = _Number("seats_skipped")
     """How many ticket numbers restores have skipped."""
     unpaid_tickets = _Number("unpaid_tickets")
-    """How many tickets `EventState.unpaid` has once it is loaded."""
+    """The number of tickets in the index `EventState.unpaid`, available without loading the index."""
     held_mailboxes = _Number("held_mailboxes")
     """The number of old mailboxes that stay reserved until a draw entry's corrected address is confirmed."""
     _turned_away = _Number("turned_away")

@@ -313,7 +313,7 @@ class SeriesAnnouncement(StrEnum):
     CHANGE = "change"
     CANCELLATION = "cancellation"
     REFUNDS = "refunds"
-    """The cancellation, and that what was paid goes back. Since rules version 9."""
+    """The cancellation together with its refunds. Since rules version 9."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -382,7 +382,7 @@ class EventSpec:
     metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
     """The organizer's own key-value pairs."""
     needs_approval: bool = setting(False, since=11)
-    """People apply for every ticket, regardless of its type's setting."""
+    """Whether all ticket types need the organizer's approval, regardless of their own setting."""
     approval_days: int = setting(limits.APPROVAL_DAYS, since=11, least=1, most=limits.APPROVAL_DAYS_MAX)
     series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
@@ -394,9 +394,9 @@ class EventSpec:
     unpaid_limit: UnpaidLimit | None = field(default=None, metadata=ADDED_LATER)
     draw: Draw | None = field(default=None, metadata=ADDED_LATER)
     one_application: bool = setting(False, since=12)
-    """An address with an active registration cannot apply."""
+    """Whether an e-mail address with an active registration is barred from applying again."""
     hides_details: bool = setting(False, since=12)
-    """With `invited_only`, strangers see no venue, description or programme."""
+    """Whether an `invited_only` event hides its venue, description and programme from the uninvited."""
     transfers_in_time: bool = setting(False, since=12)
     """Whether bank transfer is offered only while the money can still arrive in time."""
     transfer_grace_days: int = setting(0, since=12, most=limits.PAYMENT_DAYS_MAX)
@@ -452,7 +452,7 @@ class EventSpec:
 
     @property
     def has_own_schedules(self) -> bool:
-        """Whether tickets may have other times than the event."""
+        """Whether a ticket's times can differ from the event's, because of day tickets or time slots."""
         return self.has_day_tickets or bool(self.slot_rows)
 
     @property
@@ -495,19 +495,23 @@ class EventSpec:
 
         A custom list with a day's key supplies that day's title, ticket types and number of admissions.
         """
-        rows = tuple(
+        slot_lists = tuple(
             CheckInList(item.slots.key, item.title, item.slots.categories)
             for item in self.programme
             if item.slots and self.is_addon_row(item.slots)
         )
         if not self.days:
-            return self.check_in_lists + rows
+            return self.check_in_lists + slot_lists
         custom_lists, days = {entry.key: entry for entry in self.check_in_lists}, self.scheduled_days()
-        lists = [
+        day_lists = [
             replace(custom_lists.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
             for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True)
         ]
-        return (*lists, *(entry for entry in self.check_in_lists if self.day(entry.key) is None), *rows)
+        return (
+            *day_lists,
+            *(entry for entry in self.check_in_lists if self.day(entry.key) is None),
+            *slot_lists,
+        )
 
     def day(self, key: str | None) -> Day | None:
         return next((day for day in self.days if day.key == key), None)
@@ -598,8 +602,8 @@ class EventSpec:
 
     def ends_ms(self) -> int:
         """The end, ms since the epoch."""
-        last_start = self.scheduled_days()[-1:] if self.days else ()
-        starts_local = last_start[0].starts_local if last_start else self.starts_local
+        last_days = self.scheduled_days()[-1:] if self.days else ()
+        starts_local = last_days[0].starts_local if last_days else self.starts_local
         return end_ms(starts_local, self.ends_local, self.time_zone)
 
     def last_start_ms(self) -> int:
@@ -632,11 +636,11 @@ def _admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
     """Return each day's check-in window: its whole date and until its end, without overlapping another."""
     opens, closes = [], []
     for day in days:
-        first = date.fromisoformat(day.starts_local[:10])
-        following = min(first, date.max - timedelta(days=2)) + timedelta(days=1)
+        start_date = date.fromisoformat(day.starts_local[:10])
+        next_date = min(start_date, date.max - timedelta(days=2)) + timedelta(days=1)
         early_ms = day.starts_ms(zone) - limits.DAY_ADMISSION_LEAD_H * _HOUR_MS
-        opens.append(min(instant_ms(f"{first}T00:00", zone), early_ms))
-        closes.append(max(instant_ms(f"{following}T00:00", zone), day.ends_ms(zone)))
+        opens.append(min(instant_ms(f"{start_date}T00:00", zone), early_ms))
+        closes.append(max(instant_ms(f"{next_date}T00:00", zone), day.ends_ms(zone)))
     for index, day in enumerate(days[:-1]):
         opens[index + 1] = max(opens[index + 1], day.ends_ms(zone))
         closes[index] = min(closes[index], opens[index + 1])
@@ -684,7 +688,7 @@ class Moves:
     revalidated_ms: int = 0
     previous: tuple[PreviousTime, ...] = ()
     extended_from_ms: int = 0
-    """The end stored by earlier rules, which ignored later slots. Old door helper links refer to it."""
+    """The event's end before it was extended to cover later slots. Existing door helper links refer to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -712,7 +716,7 @@ class Event:
     def for_strangers(self) -> Event:
         """Return the event without the details reserved for invitees.
 
-        `changes` would reveal earlier venues.
+        `changes` is cleared too, because it would reveal earlier venues.
         """
         if not (self.spec.invited_only and self.spec.hides_details):
             return self
@@ -732,7 +736,7 @@ class Event:
         return DrawPhase.DRAWING if self.draw.finished_ms is None else DrawPhase.DONE
 
     def is_beacon_overdue(self, now_ms: int) -> bool:
-        """Whether the organizer may give up on the beacon."""
+        """Whether the randomness beacon is so late that the organizer may run the draw without it."""
         from_ms = self.draw.give_up_from_ms if self.draw and self.has_pending_draw else None
         return from_ms is not None and from_ms <= now_ms
 

@@ -34,7 +34,10 @@ class BankTransfer:
     ends_days: int = field(default=0, metadata=ADDED_LATER)
 
     def offered(self, now_ms: int, starts_ms: int) -> bool:
-        """Return whether `ends_days` allows a transfer. `offers_transfer` also checks the time to arrive."""
+        """Return whether the `ends_days` cut-off is still ahead.
+
+        `offers_transfer` additionally checks that the money can arrive in time.
+        """
         return not self.ends_days or now_ms < starts_ms - self.ends_days * limits.DAY_MS
 
     def due_ms(self, since_ms: int, starts_ms: int) -> int:

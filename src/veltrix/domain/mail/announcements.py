@@ -34,27 +34,30 @@ def announced_changes(
     """
     if event.status is EventStatus.DRAFT or spec.sells_passes:
         return event.changes
-    old, text = event.spec, _without_join_url(note or "", event.spec, spec)
-    new = {
+    old_spec, redacted_note = event.spec, _without_join_url(note or "", event.spec, spec)
+    new_changes = {
         (aspect, day): Change(
             aspect,
             event.version + 1,
             now_ms,
             has_registrations,
-            text,
-            old.time_zone,
-            *_times(old.day(day) or old),
-            old.venue,
+            redacted_note,
+            old_spec.time_zone,
+            *_times(old_spec.day(day) or old_spec),
+            old_spec.venue,
             day,
         )
-        for aspect, day in ([] if silent else _differences(old, spec))
+        for aspect, day in ([] if silent else _differences(old_spec, spec))
     }
-    kept = [
-        replace(change, note=_without_join_url(change.note, spec) if new or note is UNSET else text)
+    earlier_changes = [
+        replace(
+            change,
+            note=_without_join_url(change.note, spec) if new_changes or note is UNSET else redacted_note,
+        )
         for change in event.changes
-        if (change.aspect, change.day) not in new and (change.day is None or spec.day(change.day))
+        if (change.aspect, change.day) not in new_changes and (change.day is None or spec.day(change.day))
     ]
-    return (*kept, *new.values())
+    return (*earlier_changes, *new_changes.values())
 
 
 def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
@@ -88,10 +91,12 @@ def schedule_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int
     moves = []
     for period, _, slot in schedule:
         if not period.cancelled and (time := previous.get(slot.row.key if slot else period.key)):
-            later_slots = slot.row.position(slot.number) - slot.row.position(1) if slot else 0
-            later_ms = later_slots * (time.ends_ms - time.starts_ms)
+            # Only slot 1's previous time is stored. Other slots are offset by whole slot lengths.
+            slot_offset = slot.row.position(slot.number) - slot.row.position(1) if slot else 0
+            offset_ms = slot_offset * (time.ends_ms - time.starts_ms)
             starts, ends = (
-                local_time(at_ms + later_ms, event.spec.time_zone) for at_ms in (time.starts_ms, time.ends_ms)
+                local_time(at_ms + offset_ms, event.spec.time_zone)
+                for at_ms in (time.starts_ms, time.ends_ms)
             )
             moves.append(ScheduleMove(Day(period.key, starts, ends), period))
     return tuple(moves)

@@ -46,12 +46,13 @@ class MailBudget:
 
     def due_ms(self, usage: Usage, priority: Priority, now_ms: int, ahead: int = 0) -> int:
         """Return the earliest sending time for a mail with `ahead` mails queued before it."""
-        reserve = _RESERVE_PERCENT.get(priority, 0)
+        reserve_percent = _RESERVE_PERCENT.get(priority, 0)
         per_day = self.per_day
         if priority is Priority.TICKET:
+            # Tickets leave up to 5% of the daily limit for urgent mails, such as sign-in links.
             per_day -= min(per_day // 20, limits.MAIL_URGENT_RESERVE_MAX)
         period_limits = [
-            (period_ms, max(1, limit * (100 - reserve) // 100))
+            (period_ms, max(1, limit * (100 - reserve_percent) // 100))
             for period_ms, limit in zip(_PERIODS_MS, (self.per_minute, self.per_hour, per_day), strict=True)
             if limit
         ]
@@ -72,11 +73,17 @@ def _due_ms(period_limits: list[tuple[int, int]], usage: Usage, now_ms: int, ahe
     """Return the earliest time that satisfies every (period, limit) pair, given shortest period first."""
     if not period_limits:
         return now_ms
-    *shorter, (period_ms, limit) = period_limits
-    periods, rest = divmod(ahead, limit)
-    first_ms, last_ms = (_below_ms(usage, period_ms, limit - count, now_ms) for count in (0, rest))
-    due_ms = periods * period_ms + max(last_ms, _due_ms(shorter, (), first_ms, rest))
-    return max(due_ms, _due_ms(shorter, usage, now_ms, ahead))
+    *shorter_limits, (period_ms, limit) = period_limits
+    # The mails ahead fill whole periods. The remainder, followed by this mail, needs room in one more
+    # period, and must also satisfy the shorter limits from the time its first mail can be sent.
+    full_periods, remainder = divmod(ahead, limit)
+    room_for_first_ms, room_for_last_ms = (
+        _below_ms(usage, period_ms, limit - count, now_ms) for count in (0, remainder)
+    )
+    due_ms = full_periods * period_ms + max(
+        room_for_last_ms, _due_ms(shorter_limits, (), room_for_first_ms, remainder)
+    )
+    return max(due_ms, _due_ms(shorter_limits, usage, now_ms, ahead))
 
 
 def _below_ms(usage: Usage, period_ms: int, limit: int, now_ms: int) -> int:
@@ -93,12 +100,12 @@ def compacted(usage: Usage, now_ms: int) -> Usage:
 
     Times are capped at `now_ms`, so a clock that was ahead does not block sending for long.
     """
-    steps: dict[tuple[int, int], tuple[int, int]] = {}
+    buckets: dict[tuple[int, int], tuple[int, int]] = {}
     for at_ms, count in sorted((min(at_ms, now_ms), count) for at_ms, count in usage if count):
         if period_ms := next((ms for ms in _PERIODS_MS if now_ms - at_ms < ms), 0):
-            step = period_ms, at_ms * _STEPS_PER_PERIOD // period_ms
-            steps[step] = at_ms, count + steps.get(step, (0, 0))[1]
-    return list(steps.values())
+            bucket = period_ms, at_ms * _STEPS_PER_PERIOD // period_ms
+            buckets[bucket] = at_ms, count + buckets.get(bucket, (0, 0))[1]
+    return list(buckets.values())
 
 
 def released(usage: Usage, counted_ms: int) -> Usage:

@@ -41,7 +41,7 @@ _EVENT_INVITATION: Final = replace(_DIRECT, priority=Priority.BULK, category=INV
 
 
 class NoticeKind(StrEnum):
-    """The values are stored with notices and shown by the API."""
+    """The kinds of mail. Each member has a value, which is stored and shown by the API, and a `spec`."""
 
     _value_: str
     spec: MailSpec

@@ -100,7 +100,7 @@ class MailSpec:
     template: str = ""
     """The name of its template, if that is not the kind's name."""
     stored_as: str = ""
-    """The kind of its notices, if a release has stored several mails under one name."""
+    """The kind under which the mail is stored, if several mails share one stored kind."""
     lifetime_s: int = 0
     """A direct mail is not sent later than this; 0 is no limit."""
     is_receipt: bool = False
@@ -116,6 +116,6 @@ class MailSpec:
     about_addon: bool = False
     """Whether the ticket named in the fact may be an add-on."""
     asks_for_code: bool = False
-    """While the order is provisional, the request to confirm the order is sent instead."""
+    """Whether an order that awaits confirmation by a mailed code gets the request for that code instead."""
     offers_refund: bool = False
     """Whether the mail mentions a full refund that is offered after a change."""

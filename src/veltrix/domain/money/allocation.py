@@ -30,7 +30,7 @@ from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration
 _ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
 _NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
 _PAY_PRICES: Final = (Pot.UNASSIGNED, Pot.OWED, Pot.UNDECIDED)
-"""The pots whose money can pay a price, in order of preference. `_PAY_FEES` is the same for fees."""
+"""The pots whose money can pay a price, in order of preference."""
 _PAY_FEES: Final = (Pot.UNASSIGNED, Pot.UNDECIDED, Pot.OWED)
 
 
@@ -84,18 +84,18 @@ def retainable_minor(registration: Registration, ticket: Ticket) -> int:
 
 def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
     """Return the ticket with fees waived: first the cancellation fee, then the downgrade fee."""
-    of_downgrade_minor = max(0, waived_minor - (ticket.kept_minor or 0))
+    downgrade_waiver_minor = max(0, waived_minor - (ticket.kept_minor or 0))
     return replace(
         ticket,
-        kept_minor=ticket.kept_minor and ticket.kept_minor - (waived_minor - of_downgrade_minor),
-        downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) - of_downgrade_minor or UNSET,
+        kept_minor=ticket.kept_minor and ticket.kept_minor - (waived_minor - downgrade_waiver_minor),
+        downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) - downgrade_waiver_minor or UNSET,
     )
 
 
 def rates_of(ticket_type: TicketType | None) -> Rates:
     """Return a ticket type's VAT rates, each weighted by its share of the price."""
     if ticket_type is None:
-        return ((0, 1),)
+        return ((0, 1),)  # no VAT on the whole price
     if not ticket_type.tax_parts or not ticket_type.price_minor:
         return ((ticket_type.tax_bp, 1),)
     weights = Counter({ticket_type.tax_bp: ticket_type.price_minor})
@@ -117,30 +117,32 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
         return
     if not claims or ticket.number not in books.rates or books.rates[ticket.number][0] != ticket.category:
         books.rates[ticket.number] = ticket.category, rates_of(event.spec.ticket_type(ticket.category))
-    shares = Counter[str]()
-    prices = [claim for claim in claims if claim.pot is Pot.PRICE]
+    fee_weights = Counter[str]()
+    price_claims = [claim for claim in claims if claim.pot is Pot.PRICE]
     if _has_lapsed(event, registration, ticket):
-        for claim in prices:
+        for claim in price_claims:
             if claim.order != books.order:
                 books.lapsed.setdefault(claim, books.charges[claim])
     if event.status is EventStatus.CANCELLED:
-        for claim in prices:
+        for claim in price_claims:
             books.charge(claim, min(0, books.paid_minor(claim) - books.charges[claim]))
-        price_minor = min(price_minor, _charged_minor(books, prices))
-    increase_minor = price_minor - _charged_minor(books, prices)
+        price_minor = min(price_minor, _charged_minor(books, price_claims))
+    increase_minor = price_minor - _charged_minor(books, price_claims)
     if increase_minor > 0:
         books.raise_price(ticket.number, increase_minor)
     elif increase_minor < 0:
-        shares = _lower(books, prices, -increase_minor)
-    fees = [claim for claim in claims if claim.pot is Pot.FEE]
-    increase_minor = fee_minor - _charged_minor(books, fees)
+        fee_weights = _lower(books, price_claims, -increase_minor)
+    fee_claims = [claim for claim in claims if claim.pot is Pot.FEE]
+    increase_minor = fee_minor - _charged_minor(books, fee_claims)
     if increase_minor > 0:
-        shares.update({claim.order: books.charges[claim] for claim in claims if claim.pot is Pot.UNDECIDED})
-        parts = spread(increase_minor, shares or {books.order: 1}, coin_minor(ticket.currency))
+        fee_weights.update(
+            {claim.order: books.charges[claim] for claim in claims if claim.pot is Pot.UNDECIDED}
+        )
+        parts = spread(increase_minor, fee_weights or {books.order: 1}, coin_minor(ticket.currency))
         for order, part_minor in parts.items():
             books.charge(Claim(ticket.number, order, Pot.FEE), part_minor)
     elif increase_minor < 0:
-        _lower(books, fees, -increase_minor)
+        _lower(books, fee_claims, -increase_minor)
 
 
 def _has_lapsed(event: Event, registration: Registration, ticket: Ticket) -> bool:
@@ -206,7 +208,11 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
 
 def _free_positions(books: Bookkeeper, number: int) -> list[Position]:
     """Return the released and undecided positions of a ticket."""
-    return [key for key in books.funds if key.seat == number and key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)]
+    return [
+        position
+        for position in books.funds
+        if position.seat == number and position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
+    ]
 
 
 def _shares(
@@ -218,7 +224,7 @@ def _shares(
         return list(available.items())
     parts = spread(amount_minor, available, coin_minor(registration.seats[0].currency))
     if any(part_minor > available[position] for position, part_minor in parts.items()):
-        parts = spread(amount_minor, available)  # some payments are no multiple of the coin
+        parts = spread(amount_minor, available)  # rounding to coins overdrew a position
     return list(parts.items())
 
 
@@ -227,6 +233,7 @@ def _usable_funds(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]
     pots = _PAY_FEES if claim.pot is Pot.FEE else _PAY_PRICES
 
     def may_pay(position: Position) -> bool:
+        # Ticket number 0 marks money that has never paid for any ticket.
         if position.pot is Pot.UNASSIGNED and position.seat in (0, claim.seat):
             return True
         if position.pot is Pot.UNDECIDED and claim.pot is Pot.FEE and position.seat == 0:
@@ -255,18 +262,28 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
 
     Late online payments, and any payment that arrives for a cancelled event, cannot be retained.
     """
-    ticket_numbers = {key.seat for key in books.funds if key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)}
+    ticket_numbers = {
+        position.seat for position in books.funds if position.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)
+    }
     if not ticket_numbers:
         return
     has_expired = registration.status is RegistrationStatus.EXPIRED
-    limits = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats}
-    spare_minor = sum(limits.values())
+    retainable_by_ticket = {
+        ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats
+    }
+    spare_minor = sum(retainable_by_ticket.values())
     for number in sorted(ticket_numbers, reverse=True):  # 0 (no ticket) is last, and gets the unused limits
         positions = _free_positions(books, number)
-        retainable = [key for key in positions if not (books.is_online(key) and (has_expired or not number))]
+        retainable = [
+            position
+            for position in positions
+            if not (books.is_online(position) and (has_expired or not number))
+        ]
         if not number and event.status is EventStatus.CANCELLED:
-            retainable = [key for key in retainable if key.pot is Pot.UNDECIDED]
-        undecided = dict(_shares(books, registration, retainable, limits.get(number, spare_minor)))
+            retainable = [position for position in retainable if position.pot is Pot.UNDECIDED]
+        undecided = dict(
+            _shares(books, registration, retainable, retainable_by_ticket.get(number, spare_minor))
+        )
         spare_minor -= sum(undecided.values())
         for position, amount_minor in [(position, books.funds[position]) for position in positions]:
             undecided_minor = undecided.get(position, 0)
@@ -276,27 +293,35 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
 
 def _refund_online_first(books: Bookkeeper) -> None:
     """Swap a payer's funds so that refunds come from online payments, which are refunded automatically."""
-    failed = {
+    failed_payment_ids = {
         part.payment
         for refund in books.refunds.values()
         if refund.status is RefundStatus.FAILED
         for part in refund.parts
     }
     offline = [
-        key for key in books.funds if key.pot in (Pot.OWED, Pot.UNDECIDED) and not books.is_online(key)
+        position
+        for position in books.funds
+        if position.pot in (Pot.OWED, Pot.UNDECIDED) and not books.is_online(position)
     ]
-    for free in sorted(offline, key=lambda position: position.pot is not Pot.OWED):
-        paying = [
+    for offline_position in sorted(offline, key=lambda position: position.pot is not Pot.OWED):
+        online_funds = [
             (position, amount_minor)
             for position, amount_minor in reversed(books.funds.items())
             if position.pot in (Pot.PRICE, Pot.FEE)
             and books.is_online(position)
-            and position.payment not in failed
-            and books.payments[position.payment].payer == books.payments[free.payment].payer
+            and position.payment not in failed_payment_ids
+            and books.payments[position.payment].payer == books.payments[offline_position.payment].payer
         ]
-        for online, part_minor in in_turn(books.funds[free], paying):
-            books.move(online, free._replace(payment=online.payment, refund=""), part_minor)
-            books.move(free, online._replace(payment=free.payment), part_minor)
+        for online_position, part_minor in in_turn(books.funds[offline_position], online_funds):
+            books.move(
+                online_position,
+                offline_position._replace(payment=online_position.payment, refund=""),
+                part_minor,
+            )
+            books.move(
+                offline_position, online_position._replace(payment=offline_position.payment), part_minor
+            )
 
 
 def _charge_undecided(books: Bookkeeper, registration: Registration) -> None:

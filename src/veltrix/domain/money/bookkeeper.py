@@ -102,20 +102,24 @@ class Bookkeeper:
     def charge(self, claim: Claim, amount_minor: int) -> None:
         """Raise a charge, or lower it by a negative amount."""
         if charged_minor := self.charges.get(claim, 0) + amount_minor:
-            assert charged_minor > 0, "no more is taken off than was charged"
+            assert charged_minor > 0, "a charge cannot become negative"
             self.charges[claim] = charged_minor
         else:
             self.charges.pop(claim, None)
 
-    def raise_price(self, seat: int, amount_minor: int) -> None:
-        """Raise a ticket's price: charge the orders whose price has lapsed first, then the current holder."""
+    def raise_price(self, ticket_number: int, amount_minor: int) -> None:
+        """Raise a ticket's price.
+
+        Previous holders whose charge had lapsed (see `LapsedPrice`) are charged again first, and the current
+        holder is charged the rest.
+        """
         lapsed = [
             (claim, self.lapsed.pop(claim) - self.charges.get(claim, 0))
             for claim in list(self.lapsed)
-            if claim.seat == seat
+            if claim.seat == ticket_number
         ]
-        holder = Claim(seat, self.order, Pot.PRICE), amount_minor
-        for claim, part_minor in in_turn(amount_minor, [*lapsed, holder]):
+        holder_share = Claim(ticket_number, self.order, Pot.PRICE), amount_minor
+        for claim, part_minor in in_turn(amount_minor, [*lapsed, holder_share]):
             self.charge(claim, part_minor)
 
     def post(self, position: Position, amount_minor: int) -> None:
@@ -140,7 +144,7 @@ class Bookkeeper:
         """Add money that arrives. Several shares of one payment may arrive one after the other."""
         known = self.payments.get(payment.id) or replace(payment, arrived_minor=0)
         self.payments[payment.id] = replace(known, arrived_minor=known.arrived_minor + payment.arrived_minor)
-        self.post(Position(payment.id, Pot.UNASSIGNED, 0, known.payer), payment.arrived_minor)
+        self.post(Position(payment.id, Pot.UNASSIGNED, seat=0, order=known.payer), payment.arrived_minor)
 
     def refundable(self, preferred: Collection[str] = ()) -> list[Position]:
         """Return the refundable positions in the order in which a refund uses them.
@@ -148,14 +152,16 @@ class Bookkeeper:
         The `preferred` payment ids come first, then positions are sorted by pot. Within a pot, money that a
         provider will refund automatically comes last, and otherwise the newest payment comes first.
         """
-        age = {payment: index for index, payment in enumerate(self.payments)}
+        arrival_index = {payment: index for index, payment in enumerate(self.payments)}
 
         def rank(position: Position) -> tuple[bool, int, bool, int]:
             is_automatic = position.pot is Pot.OWED and self.is_online(position) and not position.refund
             pot = _REFUNDED_FIRST.index(position.pot)
-            return position.payment not in preferred, pot, is_automatic, -age[position.payment]
+            return position.payment not in preferred, pot, is_automatic, -arrival_index[position.payment]
 
-        return sorted((key for key in reversed(self.funds) if key.pot in _REFUNDED_FIRST), key=rank)
+        return sorted(
+            (position for position in reversed(self.funds) if position.pot in _REFUNDED_FIRST), key=rank
+        )
 
     def withdraw(self, amount_minor: int, positions: Iterable[Position]) -> tuple[Funds, ...]:
         """Remove up to this amount from these positions in turn, and return the parts."""
@@ -164,17 +170,17 @@ class Bookkeeper:
             self.post(position, -part_minor)
         return tuple(Funds(*position, part_minor) for position, part_minor in parts)
 
-    def reassign(self, seats: Collection[int], order: str) -> None:
+    def reassign(self, ticket_numbers: Collection[int], order: str) -> None:
         """Move the current holder's charges for the prices of these tickets to another order.
 
         Partial payments move with them and keep their payer.
         """
         for claim, amount_minor in list(self.charges.items()):
-            if claim.seat in seats and (claim.order, claim.pot) == (self.order, Pot.PRICE):
+            if claim.seat in ticket_numbers and (claim.order, claim.pot) == (self.order, Pot.PRICE):
                 self.charge(claim, -amount_minor)
                 self.charge(claim._replace(order=order), amount_minor)
         for position, amount_minor in list(self.funds.items()):
-            if position.seat in seats and (position.order, position.pot) == (self.order, Pot.PRICE):
+            if position.seat in ticket_numbers and (position.order, position.pot) == (self.order, Pot.PRICE):
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
@@ -183,24 +189,30 @@ class Bookkeeper:
         `prices_minor` holds the tickets' prices by number. Fees and refunds stay in this account.
         """
         # A handover identifies tickets by position, from 1, because they get new numbers at the target.
-        numbers = {ticket_number: number for number, ticket_number in enumerate(prices_minor, 1)}
-        self.lapsed = {claim: minor for claim, minor in self.lapsed.items() if claim.seat not in numbers}
+        handover_numbers = {ticket_number: number for number, ticket_number in enumerate(prices_minor, 1)}
+        self.lapsed = {
+            claim: minor for claim, minor in self.lapsed.items() if claim.seat not in handover_numbers
+        }
         charges = []
         for claim, amount_minor in list(self.charges.items()):
-            if claim.seat in numbers and claim.pot is Pot.PRICE:
+            if claim.seat in handover_numbers and claim.pot is Pot.PRICE:
                 self.charge(claim, -amount_minor)
                 rates = self.rates[claim.seat]
                 charges.append(
-                    TicketCharge(numbers[claim.seat], claim.order, claim.pot, amount_minor, *rates)
+                    TicketCharge(handover_numbers[claim.seat], claim.order, claim.pot, amount_minor, *rates)
                 )
-        positions = [key for key in self.funds if key.seat in numbers and key.pot is Pot.PRICE]
+        positions = [
+            position
+            for position in self.funds
+            if position.seat in handover_numbers and position.pot is Pot.PRICE
+        ]
         parts = self.withdraw(sum(self.funds.values()), positions)
         payment_ids = {part.payment for part in parts}
         return Handover(
             to,
             tuple(prices_minor.values()),
             tuple(charges),
-            tuple(replace(part, seat=numbers[part.seat]) for part in parts),
+            tuple(replace(part, seat=handover_numbers[part.seat]) for part in parts),
             tuple(
                 replace(payment, arrived_minor=0)
                 for payment in self.payments.values()
@@ -209,17 +221,19 @@ class Bookkeeper:
             (*self.buyers.values(), holder),
         )
 
-    def take_over(self, handover: Handover, seats: Sequence[int]) -> None:
+    def take_over(self, handover: Handover, ticket_numbers: Sequence[int]) -> None:
         """Apply a handover to these tickets, replacing the prices that they were charged."""
-        for claim in [claim for claim in self.charges if claim.seat in seats and claim.pot is Pot.PRICE]:
+        for claim in [
+            claim for claim in self.charges if claim.seat in ticket_numbers and claim.pot is Pot.PRICE
+        ]:
             del self.charges[claim]
         for charge in handover.charges:
-            seat = seats[charge.seat - 1]
-            self.rates[seat] = charge.category, charge.rates
-            self.charge(Claim(seat, charge.order, charge.pot), charge.amount_minor)
+            ticket_number = ticket_numbers[charge.seat - 1]
+            self.rates[ticket_number] = charge.category, charge.rates
+            self.charge(Claim(ticket_number, charge.order, charge.pot), charge.amount_minor)
         for payment in handover.payments:
             self.payments.setdefault(payment.id, payment)
         for funds in handover.funds:
-            self.post(position_of(funds)._replace(seat=seats[funds.seat - 1]), funds.amount_minor)
+            self.post(position_of(funds)._replace(seat=ticket_numbers[funds.seat - 1]), funds.amount_minor)
         self.buyers |= {buyer.order: buyer for buyer in handover.buyers if buyer.order != self.order}
         self.origin = handover.buyers[-1].registration

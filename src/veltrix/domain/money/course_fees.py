@@ -26,45 +26,49 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     add up to the total.
     """
     fees, surplus, shortfall = dict[str, int](), dict[str, int](), dict[str, int]()
-    prices, refunds, rounded_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
+    prices, refunds, per_ticket_refunds_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
     for spec, registration in occurrences:
-        percent, priced = percent_back(spec, registration, now_ms), _priced_tickets(registration)
+        percent, priced_tickets = percent_back(spec, registration, now_ms), _priced_tickets(registration)
         if percent is None or registration.payment is UNSET or registration.checked_in():
             return {}
-        price_minor = sum(ticket.price_minor for ticket in priced)
+        price_minor = sum(ticket.price_minor for ticket in priced_tickets)
         currency = registration.seats[0].currency
         # Round the running total instead of each share, so that rounding errors do not add up.
         prices[percent, currency] += price_minor
-        share_minor = refund_minor(prices[percent, currency], percent, currency) - refunds[percent, currency]
-        refunds[percent, currency] += share_minor
-        if any(ticket.refunded_minor for ticket in priced):
-            share_minor = sum(ticket_refund_minor(ticket, percent) for ticket in priced)
-        rounded_minor += sum(refund_minor(ticket.price_minor, percent, currency) for ticket in priced)
+        refund_share_minor = (
+            refund_minor(prices[percent, currency], percent, currency) - refunds[percent, currency]
+        )
+        refunds[percent, currency] += refund_share_minor
+        if any(ticket.refunded_minor for ticket in priced_tickets):
+            refund_share_minor = sum(ticket_refund_minor(ticket, percent) for ticket in priced_tickets)
+        per_ticket_refunds_minor += sum(
+            refund_minor(ticket.price_minor, percent, currency) for ticket in priced_tickets
+        )
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
-        fees[registration.id] = fee_minor = price_minor - share_minor
+        fees[registration.id] = fee_minor = price_minor - refund_share_minor
         surplus[registration.id], shortfall[registration.id] = (
             max(0, paid_minor - fee_minor),
             max(0, fee_minor - paid_minor),
         )
-    if not any(shortfall.values()) and rounded_minor == refunds.total():
+    if not any(shortfall.values()) and per_ticket_refunds_minor == refunds.total():
         return {}
     # Move fees from occurrences whose payments do not cover them to occurrences with money to spare.
     moved_minor = min(sum(surplus.values()), sum(shortfall.values()))
     for sign, available in ((1, surplus), (-1, shortfall)):
-        left_minor = moved_minor
-        for registration_id, most_minor in available.items():
-            fees[registration_id] += sign * min(left_minor, most_minor)
-            left_minor -= min(left_minor, most_minor)
+        remaining_minor = moved_minor
+        for registration_id, available_minor in available.items():
+            fees[registration_id] += sign * min(remaining_minor, available_minor)
+            remaining_minor -= min(remaining_minor, available_minor)
     return fees
 
 
 def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tuple[Ticket, ...]:
     """Return the tickets of a cancelled occurrence with this share of the fee applied.
 
-    If `decides` is true, the fee is charged as far as it is paid; otherwise the organizer may retain it
-    later. The rest of the price is promised as a refund.
+    With `charge_now`, the fee is charged as far as it is paid; otherwise the organizer may retain it later.
+    The rest of the price is promised as a refund.
     """
-    left_minor, priced, tickets = (
+    available_minor, priced, tickets = (
         max(0, registration.spendable_minor() - registration.kept_minor()),
         _priced_tickets(registration),
         [],
@@ -73,11 +77,13 @@ def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tu
         if ticket not in priced:
             tickets.append(ticket)
             continue
-        own_minor = min(fee_minor, ticket.price_minor)
-        kept_minor = min(left_minor, own_minor)
-        kept = kept_minor if decides or not own_minor else UNSET
-        tickets.append(replace(ticket, kept_minor=kept, promised_minor=ticket.price_minor - own_minor))
-        fee_minor, left_minor = fee_minor - own_minor, left_minor - kept_minor
+        ticket_fee_minor = min(fee_minor, ticket.price_minor)
+        covered_fee_minor = min(available_minor, ticket_fee_minor)
+        charged_fee = covered_fee_minor if decides or not ticket_fee_minor else UNSET
+        tickets.append(
+            replace(ticket, kept_minor=charged_fee, promised_minor=ticket.price_minor - ticket_fee_minor)
+        )
+        fee_minor, available_minor = fee_minor - ticket_fee_minor, available_minor - covered_fee_minor
     return tuple(tickets)
 
 

@@ -45,16 +45,16 @@ def waive_called_off(event: Event, before: Registration, after: Registration, nu
     Returns the numbers of the other cancelled tickets."""
     spec = event.spec
     in_closed_slots = tickets_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
-    if called_off := numbers & (in_closed_slots | tickets_on_refunded_days(spec, before)):
+    if affected_numbers := numbers & (in_closed_slots | tickets_on_refunded_days(spec, before)):
         set_fees(
             after,
             {
                 ticket.number: 0
                 for ticket in before.seats
-                if ticket.number in called_off and ticket.price_minor
+                if ticket.number in affected_numbers and ticket.price_minor
             },
         )
-    return set(numbers - called_off)
+    return set(numbers - affected_numbers)
 
 
 def charge_cancellation_fees(
@@ -68,12 +68,12 @@ def charge_cancellation_fees(
         return
     cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
-    left_minor, fees = _released_minor(event, after), {}
+    available_minor, fees = _released_minor(event, after), {}
     for ticket in cancelled:
         if is_firm(before, ticket):
             fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
-            fees[ticket.number] = min(left_minor, fee_minor)
-            left_minor -= fees[ticket.number]
+            fees[ticket.number] = min(available_minor, fee_minor)
+            available_minor -= fees[ticket.number]
     set_fees(after, fees)
 
 
@@ -106,20 +106,24 @@ def charge_downgrade_fee(
     event: Event, before: Registration, after: Registration, number: int, now_ms: int
 ) -> None:
     """Apply the refund terms to the price difference when a holder changes to a cheaper ticket type."""
-    old, new = (next(ticket for ticket in side.seats if ticket.number == number) for side in (before, after))
-    difference_minor = old.price_minor - new.price_minor
-    if difference_minor <= 0 or not is_firm(before, old):
+    old_ticket, new_ticket = (
+        next(ticket for ticket in version.seats if ticket.number == number) for version in (before, after)
+    )
+    difference_minor = old_ticket.price_minor - new_ticket.price_minor
+    if difference_minor <= 0 or not is_firm(before, old_ticket):
         return
     percent = percent_back(event.spec, before, now_ms) if may_return(event.spec, before, now_ms) else 0
-    retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old.currency)
+    retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old_ticket.currency)
     retained_minor = min(retained_minor, _released_minor(event, after))
     if not retained_minor:
         return
     if percent is None:
-        new = replace(new, downgrade_minor=(new.downgrade_minor or 0) + retained_minor)
+        new_ticket = replace(new_ticket, downgrade_minor=(new_ticket.downgrade_minor or 0) + retained_minor)
     else:
-        new = replace(new, downgrade_fee_minor=(new.downgrade_fee_minor or 0) + retained_minor)
-    after.seats = tuple(new if ticket.number == number else ticket for ticket in after.seats)
+        new_ticket = replace(
+            new_ticket, downgrade_fee_minor=(new_ticket.downgrade_fee_minor or 0) + retained_minor
+        )
+    after.seats = tuple(new_ticket if ticket.number == number else ticket for ticket in after.seats)
 
 
 def waive_undecided(event: Event, after: Registration) -> None:
@@ -183,8 +187,12 @@ def refund_part(after: Registration, percent: int) -> None:
         amount_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
         if ticket.kept_minor:
             fees[ticket.number] = max(0, ticket.kept_minor - amount_minor)
-        paying = [key for key in books.refundable() if (key.seat, key.pot) == (ticket.number, Pot.PRICE)]
-        for part in books.withdraw(amount_minor, paying):
+        price_positions = [
+            position
+            for position in books.refundable()
+            if (position.seat, position.pot) == (ticket.number, Pot.PRICE)
+        ]
+        for part in books.withdraw(amount_minor, price_positions):
             books.post(position_of(part)._replace(pot=Pot.OWED), part.amount_minor)
     set_fees(after, fees)
     after.account = books.account()
@@ -197,9 +205,9 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
     earlier day.
     """
     spec, fees = event.spec, dict[int, int]()
-    past = list(takewhile(lambda day: day.key != key, spec.days))
-    refunded_days = [day for day in spec.days if day.refund or day not in past]
-    used = {
+    earlier_days = list(takewhile(lambda day: day.key != key, spec.days))
+    refunded_days = [day for day in spec.days if day.refund or day not in earlier_days]
+    used_numbers = {
         ticket.number
         for ticket in after.tickets()
         if any(day not in refunded_days for day in bought_days(spec, after, ticket))
@@ -208,7 +216,8 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
     for ticket in after.seats:
         if ticket.price_minor and is_charged(after, ticket):
             is_used = (
-                is_firm(after, ticket) and (ticket.addon.ticket if ticket.addon else ticket.number) in used
+                is_firm(after, ticket)
+                and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers
             )
             used_minor = (
                 ticket.price_minor if ticket.addon else price_without(spec, after, ticket, refunded_days)
@@ -245,5 +254,5 @@ def _released_minor(event: Event, after: Registration) -> int:
     settle(event, trial)
     if after.account is UNSET or trial.account is UNSET:
         return 0
-    free = Pot.OWED, Pot.UNDECIDED
-    return max(0, trial.account.funds_minor(*free) - after.account.funds_minor(*free))
+    released_pots = Pot.OWED, Pot.UNDECIDED
+    return max(0, trial.account.funds_minor(*released_pots) - after.account.funds_minor(*released_pots))

@@ -40,8 +40,8 @@ class Charged(NamedTuple):
 
 def tax_in(gross_minor: int, tax_bp: int) -> int:
     """The tax that an amount contains. Halves are rounded up."""
-    whole = _WHOLE_BP + tax_bp
-    return (2 * gross_minor * tax_bp + whole) // (2 * whole)
+    gross_bp = _WHOLE_BP + tax_bp
+    return (2 * gross_minor * tax_bp + gross_bp) // (2 * gross_bp)
 
 
 def rate_sums(lines: Iterable[InvoiceLine]) -> list[RateSum]:
@@ -60,14 +60,14 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
     """Return each line's net amount, rounded by largest remainder so that each rate's net total is exact."""
     nets = [0] * len(lines)
     for rate_sum in rate_sums(lines):
-        whole = _WHOLE_BP + rate_sum.tax_bp
+        gross_bp = _WHOLE_BP + rate_sum.tax_bp
         remainders: list[tuple[int, int]] = []
         for index, line in enumerate(lines):
             if line.tax_bp == rate_sum.tax_bp:
-                nets[index], remainder = divmod(line.price_minor * len(line.seats) * _WHOLE_BP, whole)
+                nets[index], remainder = divmod(line.price_minor * len(line.seats) * _WHOLE_BP, gross_bp)
                 remainders.append((-remainder, index))
-        odd_minor = rate_sum.net_minor - sum(nets[index] for _, index in remainders)
-        for _, index in sorted(remainders)[:odd_minor]:
+        undistributed_minor = rate_sum.net_minor - sum(nets[index] for _, index in remainders)
+        for _, index in sorted(remainders)[:undistributed_minor]:
             nets[index] += 1
     return nets
 
@@ -131,19 +131,23 @@ def transferred_ticket_numbers(registration: Registration) -> list[int]:
 
 def without_tickets(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
     """Return the invoice lines without the tickets with these numbers."""
-    rest = (replace(line, seats=tuple(seat for seat in line.seats if seat not in seats)) for line in lines)
+    rest = (
+        replace(line, seats=tuple(number for number in line.seats if number not in seats)) for line in lines
+    )
     return tuple(line for line in rest if line.seats)
 
 
 def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     """Return the price of each tax part of a ticket. A discount lowers all parts proportionally."""
-    usual_minor, prices, sum_minor, before_minor = ticket_type.price_minor, list[int](), 0, 0
+    list_minor, prices, list_total_minor, previous_total_minor = ticket_type.price_minor, list[int](), 0, 0
     for part in ticket_type.tax_parts:
-        sum_minor += part.price_minor
+        list_total_minor += part.price_minor
         # Round the running total (half up), so that rounding errors do not add up.
-        upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
-        prices.append(upto_minor - before_minor)
-        before_minor = upto_minor
+        scaled_total_minor = (
+            (2 * price_minor * list_total_minor + list_minor) // (2 * list_minor) if list_minor else 0
+        )
+        prices.append(scaled_total_minor - previous_total_minor)
+        previous_total_minor = scaled_total_minor
     return prices
 
 
@@ -156,6 +160,6 @@ def amounts_of(
     """
     amounts = Counter[tuple[str, str]]()
     for line in lines:
-        for seat in line.seats:
-            amounts[line.event or (events or {}).get(seat, ""), line.category] += line.price_minor
+        for number in line.seats:
+            amounts[line.event or (events or {}).get(number, ""), line.category] += line.price_minor
     return +amounts

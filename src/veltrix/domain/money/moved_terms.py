@@ -33,7 +33,7 @@ def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registr
     passed (`new` then has a `lead_ms`), or if the new date is so near that shifting would reduce the current
     refund.
     """
-    assert old.payment and old.account and old.account.rebooked, "the order had terms, and has left"
+    assert old.payment and old.account and old.account.rebooked, "expected a priced, rebooked order"
     spec, now_ms = event.spec, new.decided_ms
     lead_ms = (new.payment and new.payment.lead_ms) or 0
     shift_ms = 0 if lead_ms else target.starts_ms() - spec.starts_ms() + (old.payment.lead_ms or 0)

@@ -58,11 +58,13 @@ def buyer_in(registration: Registration, order: str) -> BuyerContact | None:
     """The buyer of an order, if they hold this registration or transferred it as a whole."""
     if order == order_of(registration):
         return BuyerContact(
-            order, registration, registration.holder, registration.person, registration.box, True
+            order, registration, registration.holder, registration.person, registration.box, is_holder=True
         )
     for former in registration.former_holders or ():
         if former.order == order:
-            return BuyerContact(order, registration, former.holder, former.person, former.box, False)
+            return BuyerContact(
+                order, registration, former.holder, former.person, former.box, is_holder=False
+            )
     return None
 
 

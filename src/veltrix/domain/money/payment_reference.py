@@ -28,7 +28,8 @@ _EVENT_CHARS: Final = 4
 _NUMBER_CHARS: Final = (5, 7)  # the longer one for ticket numbers from 6,436,343 on
 _SPREAD: Final = 1_618_033  # neighbouring numbers get references that look different
 _SHORT, _LONG = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
-_LENGTHS: Final = (_SHORT, _LONG + 1, _LONG)  # in the order in which a text is tried
+_LENGTHS: Final = (_SHORT, _LONG + 1, _LONG)
+"""The lengths to try when parsing, in order. A later holder's reference has one extra character."""
 # the first number used for references after a transfer
 _LATER_HOLDERS: Final = _BASE ** _NUMBER_CHARS[-1]
 _HOLDERS_PER_TICKET: Final = 64
@@ -175,16 +176,16 @@ def _decode(normalized: str, event: str) -> int | None:
         return None
     if not body.startswith(_event_part(event)):
         return None
-    is_later = len(normalized) > _LONG
-    if is_later:
+    is_later_holder = len(normalized) > _LONG
+    if is_later_holder:
         body = body[: _SHORT - 1] + body[_SHORT:]
-    spread = 0
+    scrambled = 0
     for char in body[_EVENT_CHARS:]:
-        spread = spread * _BASE + _ALPHABET.index(char)
-    size = _BASE ** (len(body) - _EVENT_CHARS)
-    # Undo the multiplication by `_SPREAD` with its modular inverse.
-    number: int = spread * pow(_SPREAD, -1, size) % size
-    if not is_later:
+        scrambled = scrambled * _BASE + _ALPHABET.index(char)
+    modulus = _BASE ** (len(body) - _EVENT_CHARS)
+    # Undo the multiplication by the scramble factor with its modular inverse.
+    number: int = scrambled * pow(_SPREAD, -1, modulus) % modulus
+    if not is_later_holder:
         return number
     number += _LATER_HOLDERS
     return number if _encode(event, number) == normalized else None

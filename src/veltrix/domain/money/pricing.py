@@ -122,7 +122,11 @@ def price_lines(
         for key in (ticket.category, *ticket.addons):
             ticket_type = spec.ticket_type(key)
             if ticket_type and key == ticket.category and group_starts[index] != index:
-                lines.append(QuoteLine(index, ticket_type, 0, 0, uses_code=False, is_included=True))
+                lines.append(
+                    QuoteLine(
+                        index, ticket_type, full_minor=0, price_minor=0, uses_code=False, is_included=True
+                    )
+                )
             elif ticket_type:
                 ticket_type = prorated(spec, ticket_type, now_ms)
                 full_minor = price_with(None, ticket_type, ticket.chosen_minor)
@@ -131,7 +135,10 @@ def price_lines(
                 lines.append(QuoteLine(index, ticket_type, full_minor, price_minor, uses_code))
     if spec.quantity_discounts:
         group = {
-            index: (line.category.key, GroupPrice(line.full_minor, line.price_minor, line.price_minor))
+            index: (
+                line.category.key,
+                GroupPrice(line.full_minor, single_minor=line.price_minor, charged_minor=line.price_minor),
+            )
             for index, line in enumerate(lines)
             if counts_for_quantity(line.category) and not line.is_included
         }
@@ -162,10 +169,10 @@ def group_prices(
     percents = dict.fromkeys(tickets, 0)
     ranked = sorted(tickets, key=lambda key: -tickets[key][1].full_minor)
     for discount in discounts:
-        counted = [key for key in ranked if discount.covers(tickets[key][0])]
+        eligible = [key for key in ranked if discount.covers(tickets[key][0])]
         # The discount applies from the ticket that reaches the minimum, or with `all_tickets` to all of them.
-        further = counted[discount.min_tickets - 1 :]
-        for key in counted if further and discount.all_tickets else further:
+        from_minimum = eligible[discount.min_tickets - 1 :]
+        for key in eligible if from_minimum and discount.all_tickets else from_minimum:
             percents[key] = max(percents[key], discount.percent)
     prices = {}
     for key, (type_key, price) in tickets.items():
@@ -277,7 +284,7 @@ def choices_of(body: Register) -> list[TicketChoice]:
 def ordered_minor(spec: EventSpec, body: Register, now_ms: int) -> list[int]:
     """The price of each ticket and add-on that is ordered, if its code has enough uses left."""
     code = None if body.access_code is None else find_code(spec, body.access_code)
-    applied = None if code is None else AppliedCode(code, None)
+    applied = None if code is None else AppliedCode(code, left=None)
     return [line.price_minor for line in price_lines(spec, choices_of(body), applied, now_ms)]
 
 
@@ -319,19 +326,20 @@ def _first_steps_with_room(
     `steps_of` lists a ticket type's steps, each with the pools that limit it.
     """
     remaining, group_starts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
-    for first in dict.fromkeys(group_starts):
-        for step, limiting in steps_of(tickets[first]):
-            if all(remaining[pool] >= step.admits for pool in limiting):
+    for group_start in dict.fromkeys(group_starts):
+        for step, limiting_pools in steps_of(tickets[group_start]):
+            if all(remaining[pool] >= step.admits for pool in limiting_pools):
                 remaining.subtract(step.pools * step.admits)
-                chosen[first] = step.key
+                chosen[group_start] = step.key
                 break
-    return [chosen[first] for first in group_starts]
+    return [chosen[group_start] for group_start in group_starts]
 
 
 def all_steps(spec: EventSpec, key: str) -> list[TicketType]:
     """Return a ticket type, its later price steps, and then its earlier ones.
 
-    Restricted steps are included only if the ticket type is itself restricted.
+    Restricted steps are included only if the ticket type is itself restricted; a dummy access code then
+    unlocks them.
     """
     ticket_type = spec.ticket_type(key)
     code = (

@@ -38,22 +38,24 @@ def repriced(
         event.spec, target, ticket.late_join.at_ms if ticket.late_join else bought_ms(registration)
     )
     price_minor = price_with(code, target)
-    moved = replace(
+    changed = replace(
         ticket, category=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
     )
     if registration.payment and registration.payment.discounts and counts_for_quantity(target):
-        moved.group_price = GroupPrice(target.price_minor, price_minor, price_minor)
-        moved.group_price = prices_in_group(event.spec, registration, (*registration.seats, moved))[
+        changed.group_price = GroupPrice(
+            target.price_minor, single_minor=price_minor, charged_minor=price_minor
+        )
+        changed.group_price = prices_in_group(event.spec, registration, (*registration.seats, changed))[
             ticket.number
         ]
-        price_minor = moved.group_price.charged_minor
-    moved.price_minor = max(0, price_minor - ticket.covered_minor - (ticket.refunded_minor or 0))
-    moved = less_refunded_days(event, registration, moved)
-    extra_minor = moved.price_minor - ticket.price_minor
+        price_minor = changed.group_price.charged_minor
+    changed.price_minor = max(0, price_minor - ticket.covered_minor - (ticket.refunded_minor or 0))
+    changed = less_refunded_days(event, registration, changed)
+    extra_minor = changed.price_minor - ticket.price_minor
     if extra_minor > 0 and ticket.downgrade_minor and ticket.has_place and registration.status in SEATED:
         # Money left undecided by an earlier downgrade goes towards the higher price.
-        moved.downgrade_minor = max(0, ticket.downgrade_minor - extra_minor) or UNSET
-    return moved
+        changed.downgrade_minor = max(0, ticket.downgrade_minor - extra_minor) or UNSET
+    return changed
 
 
 def add_priced_ticket(
@@ -67,8 +69,8 @@ def add_priced_ticket(
 ) -> None:
     """Add a priced ticket to an order; for a group ticket, add every member.
 
-    With `as_checkout` (rules with `Fix.ONE_ADMISSION`), the ticket is prorated as of now, and may earn the
-    order's other tickets a quantity discount.
+    With `as_checkout`, the ticket is priced as in a new order: it is prorated as of now, and may earn the
+    order's other tickets a quantity discount. Rules versions without `Fix.ONE_ADMISSION` do neither.
     """
     ticket.donation = not ticket_type.admits or UNSET
     other_members = [
@@ -77,7 +79,7 @@ def add_priced_ticket(
     ]
     if as_checkout and event.spec.prorated:
         ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
-    after.set_tickets((*after.seats, repriced(event, after, ticket, ticket_type, None), *other_members))
+    after.set_tickets((*after.seats, repriced(event, after, ticket, ticket_type, code=None), *other_members))
     if as_checkout:
         share_quantity_discount(event, after)
 
@@ -89,7 +91,14 @@ def added_ticket_minor(
     negative.
     """
     draft = replace(order)
-    add_priced_ticket(event, draft, Ticket(0, "", 0, ""), ticket_type, now_ms, as_checkout=as_checkout)
+    add_priced_ticket(
+        event,
+        draft,
+        Ticket(number=0, category="", price_minor=0, currency=""),
+        ticket_type,
+        now_ms,
+        as_checkout=as_checkout,
+    )
     return _prices_minor(draft) - _prices_minor(order)
 
 
@@ -133,10 +142,12 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
         return
     prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)
     for index, ticket in enumerate(tickets):
-        if not (ticket.active and (old := ticket.group_price)):
+        if not (ticket.active and (old_price := ticket.group_price)):
             continue
-        if (change_minor := prices[ticket.number].charged_minor - old.charged_minor) < 0:
-            price_minor = max(0, ticket.price_minor + _present_value(event, after, ticket, old, change_minor))
+        if (change_minor := prices[ticket.number].charged_minor - old_price.charged_minor) < 0:
+            price_minor = max(
+                0, ticket.price_minor + _present_value(event, after, ticket, old_price, change_minor)
+            )
             tickets[index] = replace(ticket, price_minor=price_minor, group_price=prices[ticket.number])
     after.seats = tuple(tickets)
 
@@ -153,7 +164,11 @@ def prices_in_group(
 def reprice_after_return(
     event: Event, before: Registration, after: Registration, numbers: Set[int]
 ) -> Registration:
-    """Reprice `after`, whose buyer returns these tickets. Returns `before` with their remaining value."""
+    """Reprice `after`, whose buyer returns these tickets.
+
+    Return a copy of `before` in which the returned tickets' prices are reduced by the discount that the other
+    tickets lose.
+    """
     returned = {
         ticket.number: ticket.price_minor
         for ticket in before.seats
@@ -187,29 +202,33 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
     if _involves_previous_holder(after):
         return {}
     prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)
-    left_minor = total_minor = sum(returned.values())
+    remaining_minor = total_minor = sum(returned.values())
     for index, ticket in enumerate(tickets):
-        if not (ticket.active and (old := ticket.group_price)):
+        if not (ticket.active and (old_price := ticket.group_price)):
             continue
-        lost_minor = prices[ticket.number].charged_minor - old.charged_minor
-        increase_minor = _present_value(event, after, ticket, old, lost_minor)
-        if (part_minor := min(left_minor, increase_minor)) > 0:
-            new = replace(old, charged_minor=old.charged_minor + lost_minor * part_minor // increase_minor)
-            tickets[index] = replace(ticket, price_minor=ticket.price_minor + part_minor, group_price=new)
-            left_minor -= part_minor
+        lost_minor = prices[ticket.number].charged_minor - old_price.charged_minor
+        increase_minor = _present_value(event, after, ticket, old_price, lost_minor)
+        if (part_minor := min(remaining_minor, increase_minor)) > 0:
+            new_price = replace(
+                old_price, charged_minor=old_price.charged_minor + lost_minor * part_minor // increase_minor
+            )
+            tickets[index] = replace(
+                ticket, price_minor=ticket.price_minor + part_minor, group_price=new_price
+            )
+            remaining_minor -= part_minor
     after.seats = tuple(tickets)
-    return dict(in_turn(total_minor - left_minor, returned.items()))
+    return dict(in_turn(total_minor - remaining_minor, returned.items()))
 
 
 def _present_value(
-    event: Event, order: Registration, ticket: Ticket, price: GroupPrice, lost_minor: int
+    event: Event, order: Registration, ticket: Ticket, price: GroupPrice, change_minor: int
 ) -> int:
     """Scale a lost or gained discount by how much the ticket's price has fallen, such as by refunded days."""
     if not price.charged_minor:
-        return less_refunded_days(event, order, replace(ticket, price_minor=lost_minor)).price_minor
+        return less_refunded_days(event, order, replace(ticket, price_minor=change_minor)).price_minor
     coin = coin_minor(ticket.currency)
     return min(
-        lost_minor * ticket.price_minor // (price.charged_minor * coin) * coin,
+        change_minor * ticket.price_minor // (price.charged_minor * coin) * coin,
         price.single_minor - ticket.price_minor,
     )
 

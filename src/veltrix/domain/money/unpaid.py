@@ -104,8 +104,8 @@ def network_allowance(spec: EventSpec, limit: UnpaidLimit, *, provisional: bool)
     Provisional orders may exceed the share. They are confirmed by mail, paid or expired within minutes, so a
     large network with real mailboxes soon has room again.
     """
-    further = paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100 if provisional else 0
-    return max(spec.seats_per_registration, network_share(spec, limit) + further)
+    provisional_extra = paid_capacity(spec) * limits.UNPAID_PROVISIONAL_PERCENT // 100 if provisional else 0
+    return max(spec.seats_per_registration, network_share(spec, limit) + provisional_extra)
 
 
 def is_provisional(registration: Registration) -> bool:

@@ -20,14 +20,14 @@ def seat_count(spec: EventSpec, key: str) -> int:
 
 def first_seats(spec: EventSpec, categories: Iterable[str]) -> list[int]:
     """For each seat, the index of the first seat of its group. A single ticket has its own index."""
-    firsts, indexes = [], dict[str, list[int]]()
+    start_indexes, open_groups = [], dict[str, list[int]]()
     for index, key in enumerate(categories):
-        group = indexes.setdefault(key, [])
+        group = open_groups.setdefault(key, [])
         group.append(index)
-        firsts.append(group[0])
+        start_indexes.append(group[0])
         if len(group) == seat_count(spec, key):
             group.clear()
-    return firsts
+    return start_indexes
 
 
 def missing_seats(spec: EventSpec, categories: Iterable[str]) -> list[str]:
