@@ -202,11 +202,13 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
 
 
 def _existing_parts(parts: list[str], body: EventIn) -> list[str]:
-    """Return the prefix of a path that exists in the body, which may have a plain string instead of a
-    translated text."""
+    """Return the prefix of a path that exists in the body.
+
+    The body may have a plain string instead of a translated text, and a duplicate key leads to another item.
+    """
     value: object = body
     for depth, part in enumerate(parts):
-        if isinstance(value, str):
+        if isinstance(value, str) or (isinstance(value, list) and part.isdigit() and int(part) >= len(value)):
             return parts[:depth]
         value = value[int(part)] if isinstance(value, list) and part.isdigit() else getattr(value, part, None)
     return parts

@@ -63,6 +63,8 @@ async def test_a_refused_change_names_its_field_and_changes_nothing():
             "/label"
         ]
         assert faulty_fields(await platform.organizer.post(f"{path}/categories", json={"key": "vip"}))
+        faulty_duplicate = {"key": "vip", "tax_parts": [{"title": "More than the price", "amount_minor": 1}]}
+        assert faulty_fields(await platform.organizer.post(f"{path}/categories", json=faulty_duplicate))
         assert faulty_fields(await platform.organizer.post(f"{path}/access-codes", json={"code": "MEMBER-1"}))
         assert faulty_fields(await platform.organizer.delete(f"{path}/categories/vip"))
         stranger = platform.client(await platform.new_key("write", organizer="other"))
