@@ -24,7 +24,7 @@ def schedule_of(event: EventOut, fmt: Formatter) -> Schedule | None:
 
 
 def day_entry(starts: datetime, ends: datetime) -> dict[str, str]:
-    """A day as the API takes it."""
+    """Return the API's JSON representation of one event day."""
     return {"starts_at": f"{starts:{LOCAL_TIME_FORMAT}}", "ends_at": f"{ends:{LOCAL_TIME_FORMAT}}"}
 
 

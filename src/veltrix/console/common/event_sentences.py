@@ -109,10 +109,10 @@ class EventSentences:
         payment = self._event.payment
         if payment is None:
             return ""
-        transfer = "by_transfer" if self._event.draw else "transfer"  # a draw sets its own deadline
+        transfer_text_key = "by_transfer" if self._event.draw else "transfer"  # a draw sets its own deadline
         methods = (
             self.say("online") if payment.online else "",
-            self.say(transfer, count=payment.transfer.days) if payment.transfer else "",
+            self.say(transfer_text_key, count=payment.transfer.days) if payment.transfer else "",
             self.say("at_door") if payment.at_door else "",
         )
         return _sentence(filter(None, methods))
@@ -127,13 +127,13 @@ class EventSentences:
         if not event.returning:
             return self.say("no_cancelling")
         if not (self.is_paid and event.refund_steps):
-            name = "cancelling_undecided" if self.is_paid else "cancelling"
-            return self.say(name, until=self.until(event.returning_until))
+            text_key = "cancelling_undecided" if self.is_paid else "cancelling"
+            return self.say(text_key, until=self.until(event.returning_until))
         deadline_hours, steps = event.returning_until or 0, []
         for step in event.refund_steps:
-            name = "full_refund" if step.percent == _FULL_PERCENT else "partial_refund"
+            text_key = "full_refund" if step.percent == _FULL_PERCENT else "partial_refund"
             steps.append(
-                self.say(name, percent=step.percent, until=self.until(max(step.hours, deadline_hours)))
+                self.say(text_key, percent=step.percent, until=self.until(max(step.hours, deadline_hours)))
             )
             if step.hours <= deadline_hours:
                 break

@@ -97,6 +97,7 @@ def _unused_tabs(event: EventOut) -> set[str]:
     The Tickets tab is hidden if the event offers only free appointments with a single ticket type.
     """
     slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+    # `days == []` marks a ticket that admits to nothing by itself and only carries appointments as add-ons.
     types_without_slots = [
         ticket_type
         for ticket_type in event.categories
@@ -161,50 +162,61 @@ class Navigation:
         tabs = self._organization_tabs()
         return Header(self._text["nav"]["organizer"], tabs) if any(tab.current for tab in tabs) else None
 
-    def series_header(self, whole: WholeSeries) -> Header:
+    def series_header(self, whole_series: WholeSeries) -> Header:
         # `model` is the occurrence whose settings represent the whole series.
-        series, words, model = whole.series, self._text["series"], whole.model
-        statuses = {date.status for date in whole.upcoming}
+        series, words, model = whole_series.series, self._text["series"], whole_series.model
+        statuses = {date.status for date in whole_series.upcoming}
         state = next((name for name in ("open", "closed", "draft") if name in statuses), "ended")
-        buttons = [Link(words["share"], f"{whole.path}/share", "link", dialog=True)]
+        buttons = [Link(words["share"], f"{whole_series.path}/share", "link", dialog=True)]
         if state != "draft":
             public_path = series_path(self._member.organizer, series.id, series.slug or "")
             buttons.append(Link(self._text["nav"]["view_page"], public_path, "external"))
-        drafts = [date for date in whole.upcoming if date.status == "draft" and date.starts_at >= whole.now]
+        drafts = [
+            date
+            for date in whole_series.upcoming
+            if date.status == "draft" and date.starts_at >= whole_series.now
+        ]
         main_action = None
         if drafts and self._may_write:
             # Prefer the first draft that was not edited individually (`by_hand`).
             first = min(drafts, key=lambda date: date.by_hand).event
-            opening = f"{whole.path}/later?what=open&event={first}"
+            opening = f"{whole_series.path}/later?what=open&event={first}"
             main_action = Link(self._text["later"]["button_open"], opening, "check", dialog=True)
         dissolve = Link(
-            words["dissolve"], f"{whole.path}/options/dissolve", "close", dialog=True, danger=True
+            words["dissolve"], f"{whole_series.path}/options/dissolve", "close", dialog=True, danger=True
         )
-        export = Link(words["export"], f"{whole.path}/people", "download")
+        export = Link(words["export"], f"{whole_series.path}/people", "download")
         venue = [self._translated(model.venue)] if model and model.venue else []
         return Header(
             self._translated(series.title),
-            self._series_tabs(whole),
+            self._series_tabs(whole_series),
             Badge(self._text["status"][state], _TONES.get(state, "plain")),
-            " · ".join([whole.describe(self._fmt.language), *venue]),
+            " · ".join([whole_series.describe(self._fmt.language), *venue]),
             self.all_events,
             buttons,
             main_action,
             [export, dissolve] if self._may_write else [export],
         )
 
-    def _series_tabs(self, whole: WholeSeries) -> list[Link]:
+    def _series_tabs(self, whole_series: WholeSeries) -> list[Link]:
         current, tabs = _TAB_OF_PAGE.get(self._page, self._page), []
-        hidden = _unused_tabs(whole.model) if whole.model else set()
-        if not (whole.model and self._may_write):
+        hidden = _unused_tabs(whole_series.model) if whole_series.model else set()
+        if not (whole_series.model and self._may_write):
             hidden |= {*SERIES_WIDE_PAGES, "door"}
         for tab in _TABS:
             page = _SERIES_PAGE_OF_TAB.get(tab, tab)
-            base = f"/console/events/{whole.series.id}" if page in SERIES_WIDE_PAGES else whole.path
+            base_path = (
+                f"/console/events/{whole_series.series.id}"
+                if page in SERIES_WIDE_PAGES
+                else whole_series.path
+            )
             if tab not in hidden or page == current:
-                tabs.append(Link(self._text["tabs"][tab], f"{base}/{page}", current=page == current))
-        is_dates = not any(tab.current for tab in tabs)
-        return [Link(self._text["series"]["dates_tab"], whole.path, current=is_dates), *tabs]
+                tabs.append(Link(self._text["tabs"][tab], f"{base_path}/{page}", current=page == current))
+        is_dates_tab_current = not any(tab.current for tab in tabs)
+        return [
+            Link(self._text["series"]["dates_tab"], whole_series.path, current=is_dates_tab_current),
+            *tabs,
+        ]
 
     def status(self, event: EventOut) -> Badge:
         """The state of an event's sale."""
@@ -246,7 +258,7 @@ class Navigation:
         return tabs
 
     def _event_header(self, event: EventOut) -> Header:
-        base = f"/console/events/{event.id}"
+        base_path = f"/console/events/{event.id}"
         schedule = schedule_of(event, self._fmt)
         days = (
             schedule.brief if schedule else self._fmt.days(event.start_time, event.end_time, event.time_zone)
@@ -255,92 +267,95 @@ class Navigation:
         parent = series if event.series and self._member.role is not Role.DOOR else None
         return Header(
             self._translated(event.title),
-            list(self._event_tabs(event, base)),
+            list(self._event_tabs(event, base_path)),
             self.status(event),
             f"{days} · {self._translated(event.venue)}" if event.venue else days,
             parent or self.all_events,
-            list(self._event_buttons(event, base)),
-            self._main_action(event, base),
-            list(self._event_menu(event, base)),
+            list(self._event_buttons(event, base_path)),
+            self._main_action(event, base_path),
+            list(self._event_menu(event, base_path)),
             parent,
         )
 
-    def _event_tabs(self, event: EventOut, base: str) -> Iterator[Link]:
+    def _event_tabs(self, event: EventOut, base_path: str) -> Iterator[Link]:
         current = _TAB_OF_PAGE.get(self._page, self._page)
         hidden = _unused_tabs(event) - {current}
         for tab in ("", *_TABS):
             # Without write access, door staff see only the check-in tab, and viewers see all other tabs.
             if tab not in hidden and (self._may_write or (self._member.role is Role.DOOR) == (tab == "door")):
                 label = self._text["tabs"][tab or "overview"]
-                yield Link(label, f"{base}/{tab}".rstrip("/"), current=tab == current)
+                yield Link(label, f"{base_path}/{tab}".rstrip("/"), current=tab == current)
 
-    def _event_buttons(self, event: EventOut, base: str) -> Iterator[Link]:
-        is_staff = self._member.role is not Role.DOOR
-        if is_staff:
-            yield Link(self._text["share"]["title"], f"{base}/share", "link", dialog=True)
+    def _event_buttons(self, event: EventOut, base_path: str) -> Iterator[Link]:
+        is_office_member = self._member.role is not Role.DOOR
+        if is_office_member:
+            yield Link(self._text["share"]["title"], f"{base_path}/share", "link", dialog=True)
         if event.status != "draft":
             yield Link(self._text["nav"]["view_page"], public_url(event), "external")
-        elif is_staff:
-            yield Link(self._text["new_event"]["preview"], f"{base}/preview", "external")
+        elif is_office_member:
+            yield Link(self._text["new_event"]["preview"], f"{base_path}/preview", "external")
 
-    def _main_action(self, event: EventOut, base: str) -> Link | None:
+    def _main_action(self, event: EventOut, base_path: str) -> Link | None:
         label = {"draft": "open", "closed": "reopen"}.get(event.status)
         if label is None or not self._may_write:
             return None
         if event.status == "draft":
-            opening = Link(self._text["event"][label], f"{base}/opening", "check", dialog=True)
+            opening = Link(self._text["event"][label], f"{base_path}/opening", "check", dialog=True)
             return opening if self._page else None  # the overview has this button in its checklist
-        return Link(self._text["event"][label], base, "check", dialog=True, action="open")
+        return Link(self._text["event"][label], base_path, "check", dialog=True, action="open")
 
-    def _event_menu(self, event: EventOut, base: str) -> Iterator[Link]:
+    def _event_menu(self, event: EventOut, base_path: str) -> Iterator[Link]:
         if self._member.role is Role.DOOR:
             return
         if apply_to_later := self.apply_to_later(event):
             yield apply_to_later
         if self._may_write and not self._member.events:
-            yield Link(self._text["nav"]["duplicate"], f"{base}/copy", "copy", dialog=True)
+            yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", "copy", dialog=True)
             sells_passes = event.categories[0].card
             if not (event.series or event.days or event.draw or sells_passes or event.status in _FINISHED):
-                yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
+                yield Link(self._text["series"]["repeat"], f"{base_path}/repeat", "calendar", dialog=True)
         if "tickets" in _unused_tabs(event):
-            yield Link(self._text["tabs"]["tickets"], f"{base}/tickets", "ticket")
+            yield Link(self._text["tabs"]["tickets"], f"{base_path}/tickets", "ticket")
         if event.days:
-            yield Link(self._text["days"]["title"], f"{base}/days", "calendar")
-            yield Link(self._text["days"]["attendance"], f"{base}/attendance", "people")
+            yield Link(self._text["days"]["title"], f"{base_path}/days", "calendar")
+            yield Link(self._text["days"]["attendance"], f"{base_path}/attendance", "people")
         if event.status != "draft":
-            yield Link(self._text["reports"]["title"], f"{base}/reports", "document")
+            yield Link(self._text["reports"]["title"], f"{base_path}/reports", "document")
         if event.status == "open":
-            yield Link(self._text["live"]["title"], f"{base}/live", "clock")
+            yield Link(self._text["live"]["title"], f"{base_path}/live", "clock")
         if event.status not in _FINISHED:
-            yield Link(self._text["plan"]["title"], f"{base}/plan", "shield")
-        yield Link(self._text["print"]["title"], f"{base}/print", "print")
-        yield Link(self._text["files"]["title"], f"{base}/files", "download", dialog=True)
+            yield Link(self._text["plan"]["title"], f"{base_path}/plan", "shield")
+        yield Link(self._text["print"]["title"], f"{base_path}/print", "print")
+        yield Link(self._text["files"]["title"], f"{base_path}/files", "download", dialog=True)
         if self._may_write:
-            yield from self._ending_actions(event, base)
+            yield from self._ending_actions(event, base_path)
 
-    def _ending_actions(self, event: EventOut, base: str) -> Iterator[Link]:
+    def _ending_actions(self, event: EventOut, base_path: str) -> Iterator[Link]:
         words, status = self._text["event"], event.status
         if status in _FINISHED:
             action = "restore" if event.archived else "archive"
-            yield Link(words[action], base, "document", action=action)
+            yield Link(words[action], base_path, "document", action=action)
             # An event that has ended can still be rescheduled or cancelled until this time.
-            last_ms = (parse_instant(event.end_time) or 0) + limits.RESCHEDULE_AFTER_END_MS
-            if status == "cancelled" or last_ms <= self._fmt.now_ms:
+            reschedule_deadline_ms = (parse_instant(event.end_time) or 0) + limits.RESCHEDULE_AFTER_END_MS
+            if status == "cancelled" or reschedule_deadline_ms <= self._fmt.now_ms:
                 return
         if status == "draft":
-            yield Link(words["delete"], base, "trash", dialog=True, action="delete", danger=True)
+            yield Link(words["delete"], base_path, "trash", dialog=True, action="delete", danger=True)
             return
         yield Link(
-            self._text["reschedule"]["link"], f"{base}/settings/time?from=overview", "calendar", dialog=True
+            self._text["reschedule"]["link"],
+            f"{base_path}/settings/time?from=overview",
+            "calendar",
+            dialog=True,
         )
         if status == "open":
-            yield Link(words["close"], base, "minus", dialog=True, action="close")
-        is_date = event.series and not event.categories[0].card
-        label = self._text["later"]["cancel_one"] if is_date else words["cancel"]
-        yield Link(label, base, "close", dialog=True, action="cancel", danger=True)
-        if is_date and status != "ended":
-            later = f"/console/series/{event.series}/later?event={event.id}&what=cancel"
-            yield Link(self._text["later"]["cancel"], later, "close", dialog=True, danger=True)
+            yield Link(words["close"], base_path, "minus", dialog=True, action="close")
+        is_occurrence = event.series and not event.categories[0].card
+        label = self._text["later"]["cancel_one"] if is_occurrence else words["cancel"]
+        yield Link(label, base_path, "close", dialog=True, action="cancel", danger=True)
+        if is_occurrence and status != "ended":
+            cancel_later_url = f"/console/series/{event.series}/later?event={event.id}&what=cancel"
+            yield Link(self._text["later"]["cancel"], cancel_later_url, "close", dialog=True, danger=True)
 
     def _translated(self, text: TextOut) -> str:
         return Text(text.default, text.values).best(self._fmt.language)

@@ -110,11 +110,11 @@ class Visitor:
         Raises `Problem` unknown_series.
         """
         series_id = self.call.params.get("series") or self.call.params["event"]
-        source = await running_update(self.console.jobs, self.member.organizer, series_id)
-        whole = await load_series(self.api, series_id, self.fmt.now_ms, source)
-        self._is_series_updating = whole.is_updating
-        self._header = self.navigation.series_header(whole)
-        return whole
+        update_source_event = await running_update(self.console.jobs, self.member.organizer, series_id)
+        whole_series = await load_series(self.api, series_id, self.fmt.now_ms, update_source_event)
+        self._is_series_updating = whole_series.is_updating
+        self._header = self.navigation.series_header(whole_series)
+        return whole_series
 
     def check(self) -> None:
         """Raise `Problem` if the member may not open this page, because of their role or their events."""
@@ -139,7 +139,7 @@ class Visitor:
         """
         values = {"key": self.new_key(), "faults": self.field_faults(problem), **values}
         if problem is not None and problem.status >= 500 and self._submitted_key:
-            values["key"] = self._submitted_key  # the form may still take effect
+            values["key"] = self._submitted_key  # the request may still succeed, so a retry reuses its key
         response = self.console.render(
             self.call,
             template,
@@ -203,7 +203,7 @@ class Visitor:
 
 
 async def form_of(request: HttpRequest, max_bytes: int) -> Fields:
-    """The fields of a submitted form. Raises `Problem`."""
+    """Parse the fields of a submitted form. Raises `Problem`."""
     require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
     raw = await request.body(max_bytes)
     try:
@@ -224,6 +224,8 @@ _Rendered = HttpResponse | Awaitable[HttpResponse]
 
 
 class _FormRefused(Exception):
+    """Aborts a handler. `render` redisplays the form with its errors."""
+
     def __init__(self, render: Callable[[], _Rendered]) -> None:
         self.render = render
 
@@ -279,13 +281,13 @@ async def _act_on_series(visitor: Visitor) -> bool:
     # The path is /console/events/{id}/{page}.
     console, page = visitor.console, [*str(visitor.call.scope["path"]).split("/"), ""][4]
     if page not in SERIES_WIDE_PAGES:
-        return page == "cover"  # it needs only the id
-    whole = await visitor.enter_series()
-    if whole.model is not None:
+        return page == "cover"  # the cover image needs only the id
+    whole_series = await visitor.enter_series()
+    if whole_series.model is not None:
         visitor.api = SeriesAsEventApi(
-            console.router, visitor.member, visitor.call, console.brandings, whole, whole.model
+            console.router, visitor.member, visitor.call, console.brandings, whole_series, whole_series.model
         )
-    return whole.model is not None
+    return whole_series.model is not None
 
 
 async def _recheck_access(console: ConsolePages, request: HttpRequest) -> None:
@@ -297,20 +299,20 @@ async def _recheck_access(console: ConsolePages, request: HttpRequest) -> None:
 
 
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
-    """A page for members with this scope, or for all members. Its handler takes the `Visitor`."""
+    """Declare a route for members with `scope`, or for all members. Its handler takes the `Visitor`."""
     return msgspec.structs.replace(
         open_page(method, path, name, Audience.MEMBER), scope=scope, adapter=_signed_in
     )
 
 
 def console_form(path: str, name: str, scope: Scope | None, max_bytes: int = 0) -> Operation:
-    """The target of a form. Its handler takes the `Visitor` and the `Fields` (see `Visitor.form`)."""
+    """Declare the POST route of a form. Its handler takes the `Visitor` and the submitted `Fields`."""
     adapter = partial(_signed_in, form_max_bytes=max_bytes)
     return msgspec.structs.replace(console_page("POST", path, name, scope), adapter=adapter)
 
 
 def open_page(method: str, path: str, name: str, open_to: Audience) -> Operation:
-    """A page of the console for people who are not signed in."""
+    """Declare a console route that does not require signing in."""
     return html_page(method, f"/console{path}", f"console_{name}", open_to)
 
 
@@ -371,7 +373,7 @@ class ConsolePages:
             unquote(cookies_of(request).get(_RETURN_TO_COOKIE, "")),
         )
         location = return_to if _CONSOLE_PATH.fullmatch(return_to) else "/console"
-        headers = [cookie, self.cookie(_RETURN_TO_COOKIE, "", 0), (b"location", location.encode())]
+        headers = [cookie, self.cookie(_RETURN_TO_COOKIE, "", seconds=0), (b"location", location.encode())]
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
     async def sign_in_first(self, request: HttpRequest) -> HttpResponse:

@@ -111,14 +111,14 @@ class SignIns:
         self._series_reader = series_reader
 
     def new_member(self, organizer: str, role: Role, profile: Profile, random_id: bytes = b"") -> Member:
-        """A member who is not stored yet."""
+        """Build a new member without storing it."""
         member = MEMBER_PREFIX + (random_id or self._entropy.token(16)).hex()
         if role is Role.OWNER:
             profile = msgspec.structs.replace(profile, notifications=Notifications(tasks=True, summary=True))
         return self.with_profile(Member(member, organizer, role, self._clock.now_ms()), profile)
 
     def with_profile(self, member: Member, profile: Profile) -> Member:
-        """The member with this name and address."""
+        """Return a copy of the member that holds the encrypted profile."""
         nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(profile)
         encrypted = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
         return replace(member, address=self.address(profile.email), sealed=encrypted)
@@ -148,13 +148,13 @@ class SignIns:
         canonical = canonical_email(email) if email else None
         return "" if canonical is None else self._addresses.of("", canonical)
 
-    async def link(self, member: str, lasts_s: int = limits.SIGN_IN_LINK_S, token: str = "") -> str:
+    async def link(self, member: str, lifetime_s: int = limits.SIGN_IN_LINK_S, token: str = "") -> str:
         """Create a sign-in link for the member with this id, and return its token.
 
         If `member` is empty, the person who uses the link becomes the first owner.
         """
         token = token or self._token()
-        await self.members.add_sign_in(SignIn(_hash(token), member, self._clock.now_ms() + lasts_s * 1000))
+        await self.members.add_sign_in(SignIn(_hash(token), member, self._clock.now_ms() + lifetime_s * 1000))
         return token
 
     async def of_mailbox(self, email: str) -> list[Member]:
@@ -203,8 +203,8 @@ class SignIns:
         link = await self.members.sign_in(_hash(token)) if _TOKEN.fullmatch(token) else None
         if link is None or link.expires_ms <= self._clock.now_ms():
             return None
-        # A member's link needs somebody to sign in. A link for the first owner works only while no member
-        # exists.
+        # A member's link is obsolete once it matches no member. A link for the first owner is obsolete once
+        # any member exists.
         is_obsolete = not await self.of_link(link) if link.member else await self.members.has_any()
         return None if is_obsolete else link
 
@@ -223,7 +223,7 @@ class SignIns:
         return token
 
     async def visit(self, request: HttpRequest) -> Visit | None:
-        """The signed-in member of a request, if there is one."""
+        """Return the request's member and session token, or None if nobody is signed in."""
         token = cookies_of(request).get(COOKIE, "")
         member = await self.member_in(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
         return None if member is None else Visit(member, token)
@@ -281,7 +281,7 @@ class SignIns:
 
 
 def _mailbox(email: str) -> str:
-    """An address as mail servers compare it: most ignore the case of Latin letters, and nothing else."""
+    """Normalize an address as most mail servers do: only ASCII addresses are case-insensitive."""
     address = mailable_email(email) or ""
     return address.lower() if address.isascii() else address
 

@@ -59,6 +59,7 @@ class SteppedTicketType(NamedTuple):
 
     @property
     def may_cost(self) -> bool:
+        """Whether any price step has a price or lets buyers choose one."""
         return any(step.price.amount_minor or step.minimum_minor is not None for step in self.categories)
 
 
@@ -182,8 +183,8 @@ def closed_to_public(event: EventOut) -> set[str]:
     """Return the keys of the ticket types that require an access code."""
     if event.needs_access_code:
         return {ticket_type.key for ticket_type in event.categories}
-    locks = (code for codes in codes_of(event).values() for code in codes if code.locks)
-    locked = {key for code in locks for key in code.categories}
+    locking_codes = (code for codes in codes_of(event).values() for code in codes if code.locks)
+    locked = {key for code in locking_codes for key in code.categories}
     return locked | {ticket_type.key for ticket_type in event.categories if ticket_type.needs_code}
 
 
@@ -205,7 +206,7 @@ def _steps(last: CategoryOut, previous: Mapping[str, CategoryOut]) -> tuple[Cate
     return tuple(steps)
 
 
-def _is_step_of(step: CategoryOut, last: CategoryOut, uses: Counter[str]) -> bool:
+def _is_step_of(step: CategoryOut, last: CategoryOut, pool_use_counts: Counter[str]) -> bool:
     """Whether a category is only an earlier price of another one, and not a ticket of its own."""
     if step.minimum_minor is not None or _shared_by_steps(step) != _shared_by_steps(last):
         return False
@@ -213,5 +214,5 @@ def _is_step_of(step: CategoryOut, last: CategoryOut, uses: Counter[str]) -> boo
     return (
         set(last.pools) <= set(step.pools)
         and len(exclusive_pools) <= 1
-        and all(uses[pool] == 1 for pool in exclusive_pools)
+        and all(pool_use_counts[pool] == 1 for pool in exclusive_pools)
     )

@@ -94,7 +94,7 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
 
 
 def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
-    """Return whether the events of some planned occurrences have yet to be created."""
+    """Return whether planned occurrences still await their events, which `series.unmade` counts."""
     return series.unmade > 0 and any(date.status == "planned" and not date.problem for date in dates)
 
 
@@ -107,14 +107,14 @@ class SeriesAsEventApi(MemberApi):
         member: Member,
         request: HttpRequest,
         brandings: BrandingStore,
-        whole: WholeSeries,
+        whole_series: WholeSeries,
         model: EventOut,
     ) -> None:
         super().__init__(router, member, request)
         self._brandings = brandings
-        self._whole = whole
+        self._whole = whole_series
         self._model = model
-        self._alias = f"/v1/events/{whole.series.id}"
+        self._alias = f"/v1/events/{whole_series.series.id}"
 
     async def _json(
         self,

@@ -107,7 +107,7 @@ def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
         event["categories"][0],
         event["title"]["default"],
     )
-    row: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
+    slot_settings: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
     hosts = named_rows(form.text("titles"), set())
     total = (len(hosts) or 1) * slot_count * slot_capacity
     event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
@@ -120,19 +120,19 @@ def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
         event["categories"].append(
             {"key": "slots", "title": title, "pools": ["slots"], "addon_to": [], "price": ticket["price"]}
         )
-        row |= {"categories": ["slots"], "once": True}
+        slot_settings |= {"categories": ["slots"], "once": True}
         event["programme"] = [
             _programme_item(
                 opens,
                 edited_text(None, name, language),
                 key=key,
                 place=edited_text(None, place, language),
-                **row,
+                **slot_settings,
             )
             for key, name, place in hosts
         ]
     else:
-        event["programme"] = [_entry_item(event, opens, **row)]
+        event["programme"] = [_entry_item(event, opens, **slot_settings)]
     factors = ("{hosts}" if hosts else "", "{times}", "{places}" if slot_capacity > 1 else "")
     pattern = " × ".join(filter(None, factors)) + " = {appointments}"
     return Blueprint(
@@ -199,13 +199,15 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     times = sorted(
         {_parse_time_field("times", text) for text in re.split("[,;]", form.text("times").strip(",;"))}
     )
-    rule, places = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}", form.count("seats", limits.CAPACITY_MAX)
+    rule, slot_capacity = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}", form.count("seats", limits.CAPACITY_MAX)
     first = rrulestr(rule, dtstart=datetime.combine(form.first_day, times[0]))[0]
     event |= form.period(first, datetime.combine(first, times[-1]) + form.length)
-    event["pools"][0]["capacity"] = len(times) * places
+    event["pools"][0]["capacity"] = len(times) * slot_capacity
     if len(times) > 1:
         minutes = form.whole("minutes")
-        event["programme"] = [_entry_item(event, start, minutes=minutes, capacity=places) for start in times]
+        event["programme"] = [
+            _entry_item(event, start, minutes=minutes, capacity=slot_capacity) for start in times
+        ]
     summary = form.summary(
         "{days} × {times} = {weekly}", days=len(weekdays), times=len(times), weekly=len(weekdays) * len(times)
     )
@@ -223,7 +225,7 @@ def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
         return Blueprint(event, needs_days=form.text("meets") != _OVERNIGHT)
     if end.time() <= start.time():
         raise invalid_body(FieldFault("/ends", "course_hours"))
-    # The API refuses the day that exceeds the limit.
+    # Generate at most one day too many, so that the API rejects an overlong course.
     starts = islice(rrulestr(rule, dtstart=start).replace(until=end), limits.EVENT_DAYS_MAX + 1)
     days = [form.period(day, datetime.combine(day, end.time())) for day in starts]
     if not days:
@@ -245,7 +247,7 @@ def _for_children(form: KindForm, languages: list[str]) -> _Body:
     ]
     settings = {"attendee_names": True, "form": {"questions": questions}}
     if form.text("siblings"):
-        settings["quantity_discounts"] = [{"min_tickets": 2, "percent": form.count("siblings", 100)}]
+        settings["quantity_discounts"] = [{"min_tickets": 2, "percent": form.count("siblings", maximum=100)}]
     return settings
 
 
@@ -256,14 +258,14 @@ def _parse_time_field(field: str, text: str) -> time:
     return clock
 
 
-def _programme_item(start: time, title: object, **row: object) -> _Body:
-    return {"time": f"{start:%H:%M}", "title": title, "slots": row}
+def _programme_item(start: time, title: object, **slot_settings: object) -> _Body:
+    return {"time": f"{start:%H:%M}", "title": title, "slots": slot_settings}
 
 
-def _entry_item(event: _Body, start: time, **row: object) -> _Body:
+def _entry_item(event: _Body, start: time, **slot_settings: object) -> _Body:
     """Return a programme item whose time slots are entry times for all of the event's ticket types."""
     tickets = [ticket["key"] for ticket in event["categories"]]
-    return _programme_item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **row)
+    return _programme_item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **slot_settings)
 
 
 class EventKind(NamedTuple):

@@ -114,13 +114,13 @@ class NewEventPages:
         if "look" in fields:
             return await self._form(visitor, fields)
         if "add_date" in fields:
-            added = unique_key(f"begins.{len(date_fields(fields))}", set(fields))
-            return await self._form(visitor, fields | {added: ""})
+            new_date_field = unique_key(f"begins.{len(date_fields(fields))}", set(fields))
+            return await self._form(visitor, fields | {new_date_field: ""})
         if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._form(visitor, fields, invalid_body(), faults)
-        offered = {f"language.{tag}": "1" for tag in visitor.call.branding.languages}
+        language_fields = {f"language.{tag}": "1" for tag in visitor.call.branding.languages}
         try:
-            blueprint = _blueprint(offered | fields, await _halls(visitor, fields), self._now())
+            blueprint = _blueprint(language_fields | fields, await _halls(visitor, fields), self._now())
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
             return await self._form(visitor, fields, problem, by_field(visitor.faults(problem), fields))
@@ -249,7 +249,7 @@ def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any])
         and isinstance(ticket["price"]["amount_minor"], int)
         and ticket["price"]["currency"] in CURRENCIES
     ]
-    cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no input
+    cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no user text
     return PreviewCard(
         cover,
         fields.get("title", "").strip() or visitor.text["events"]["unnamed"],
@@ -280,10 +280,10 @@ async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fiel
     During an upgrade, the server may still decide by older rules and reject newer settings. The request is
     then retried with fewer defaults.
     """
-    key, newer = fields.get("key", ""), dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
+    key, base_defaults = fields.get("key", ""), dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
     if _kind_of(fields) == ONE_EVENT:
-        newer["days"] = split_into_days(body["starts_at"], body["ends_at"])
-    for defaults in (newer | _NEWEST_DEFAULTS, newer):
+        base_defaults["days"] = split_into_days(body["starts_at"], body["ends_at"])
+    for defaults in (base_defaults | _NEWEST_DEFAULTS, base_defaults):
         try:
             return await create(visitor, body | defaults, key)
         except Problem as problem:
@@ -299,7 +299,7 @@ def _ways_to_pay(words: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _with_ways_to_pay(fields: Fields) -> Fields:
-    """Expand the `pay` field into one field per payment method, as older forms submit them."""
+    """Expand the space-separated `pay` field into one field per payment method."""
     return fields | {way: "1" for way in WAYS_TO_PAY if way in fields.get("pay", "").split()}
 
 

@@ -93,6 +93,7 @@ class Basket:
 
     @property
     def selection(self) -> str:
+        """The selected quantities as text, such as "adult=2 child=0"."""
         return " ".join(f"{ticket_type.key}={self._count(ticket_type)}" for ticket_type, _, _ in self.offers)
 
     @property
@@ -103,16 +104,18 @@ class Basket:
         """Fill in the seats that automatic seat assignment would give the tickets now."""
         hall = occupancy.hall
         # The (ticket index, price area) of each ticket that needs a reserved seat.
-        numbered = [(line.ticket, pool) for line in self.quote.lines if (pool := hall.pool_of(line.category))]
-        pools = [pool for _, pool in numbered]
+        seated_tickets = [
+            (line.ticket, pool) for line in self.quote.lines if (pool := hall.pool_of(line.category))
+        ]
+        pools = [pool for _, pool in seated_tickets]
         if not pools or any(occupancy.free_in(pool) < count for pool, count in Counter(pools).items()):
             return
         requested = self.order()
-        requested_seats = [requested[ticket].spot for ticket, _ in numbered]
+        requested_seats = [requested[ticket].spot for ticket, _ in seated_tickets]
         # For each seat, the index of the first seat of its group ticket.
-        firsts = first_seats(self._spec, (requested[ticket].category for ticket, _ in numbered))
+        group_starts = first_seats(self._spec, (requested[ticket].category for ticket, _ in seated_tickets))
         for (ticket, _), key in zip(
-            numbered, occupancy.choose(pools, requested_seats, firsts=firsts), strict=True
+            seated_tickets, occupancy.choose(pools, requested_seats, firsts=group_starts), strict=True
         ):
             self.seats[ticket].spot = key
 

@@ -72,6 +72,8 @@ def _page(method: str, path: str, name: str) -> Operation:
 
 
 class BoxOfficePages:
+    """Handlers of the box office pages."""
+
     def __init__(
         self,
         console: ConsolePages,
@@ -92,8 +94,10 @@ class BoxOfficePages:
         rights = await self._devices.access.device_rights(helper.device)
         if helper.cached_event.event.status is EventStatus.CANCELLED or not rights.may_sell:
             return _redirect(_url(request, "/refund" if rights.may_refund else "/summary"))
-        is_open = self.console.clock.now_ms() >= helper.cached_event.event.spec.starts_ms() - _DOORS_OPEN_MS
-        fields = {"check_in": "1" if is_open else ""}
+        doors_are_open = (
+            self.console.clock.now_ms() >= helper.cached_event.event.spec.starts_ms() - _DOORS_OPEN_MS
+        )
+        fields = {"check_in": "1" if doors_are_open else ""}
         basket = await self._basket(request, helper, fields)
         return await self._render(request, helper, "box_office.html", fields, basket=basket, seat_map=None)
 
@@ -237,7 +241,11 @@ class BoxOfficePages:
         sale = await helper.api.read(DoorSaleOut, _api_path(helper, f"door-sales/{request.params['sale']}"))
         order = await self._queries.registration(sale.registration)
         return await self._render(
-            *(request, helper, "box_office_sale.html", fields, problem),
+            request,
+            helper,
+            "box_office_sale.html",
+            fields,
+            problem,
             sale=sale,
             tendered=_likely_tendered(sale.paid_minor, sale.currency),
             by_phone=await self._online_sales.accepts_real_payments(event),

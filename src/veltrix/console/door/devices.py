@@ -119,7 +119,7 @@ class Devices:
     def reader(self, helper: Helper, request: HttpRequest) -> MemberApi:
         """Return an API client with read access to the event. Callers must filter what reaches the device."""
         event = helper.cached_event.event
-        member = Member(helper.device.id, event.organizer, Role.VIEWER, 0, events=(event.id,))
+        member = Member(helper.device.id, event.organizer, Role.VIEWER, created_ms=0, events=(event.id,))
         return MemberApi(self._console.router, member, request)
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:

@@ -236,7 +236,7 @@ class HelperPages:
     async def find(self, request: HttpRequest) -> HttpResponse:
         """Search registrations by e-mail address, since phones do not store addresses.
 
-        `gone` in the response names matching contacts who no longer have a valid ticket.
+        `ticketless_names` in the response names matching contacts who no longer have a valid ticket.
         """
         helper = await self._devices.required(request)
         words = (
@@ -249,12 +249,12 @@ class HelperPages:
             RegistrationPage, path, q=" ".join(words), limit=_RESULTS_MAX
         )
         matches = [order for order in page.items if all(word in _addresses(order) for word in words)]
-        gone = {order.id: _without_ticket(order, words) for order in page.items} if words else {}
-        matches += [order for order in page.items if gone.get(order.id) and order not in matches]
+        ticketless_names = {order.id: _without_ticket(order, words) for order in page.items} if words else {}
+        matches += [order for order in page.items if ticketless_names.get(order.id) and order not in matches]
         return json_response(
             {
                 "registrations": [order.id for order in matches] if words else [],
-                "gone": {key: names for key, names in gone.items() if names},
+                "gone": {key: names for key, names in ticketless_names.items() if names},
             }
         )
 
@@ -296,7 +296,7 @@ class HelperPages:
     async def sell(self, request: HttpRequest) -> HttpResponse:
         """Make or undo a walk-in sale.
 
-        Only cached pages of older releases call this (see `legacy_sales.py`).
+        Only cached pages of release 0.8.0 and earlier call this (see `legacy_sales.py`).
         """
         helper = await self._devices.required(request)
         sale = await request.json(_sale_decoder, self.console.settings.current.body_max_bytes)

@@ -38,7 +38,7 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
         _offer(spec, ticket_type, now_ms, free)
         for ticket_type in spec.categories
         if ticket_type.addon_to is None
-        and ticket_type.admits == 1  # those pages know neither group tickets nor donations
+        and ticket_type.admits == 1  # those pages support neither group tickets nor donations
         and not ticket_type.hidden
         and is_sold_now(spec, ticket_type, now_ms, free)
     ]

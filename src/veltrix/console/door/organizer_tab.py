@@ -58,12 +58,12 @@ class DoorPages:
         event, dialog = await read_event(visitor), visitor.query.get("show", "")
         if dialog == "ticket":
             day = (await self._event_cache.latest(event.id)).event.spec.current_day(visitor.fmt.now_ms)
-            current = (
+            unclosed_list_keys = (
                 check_in_list.key
                 for check_in_list in event.check_in_lists
                 if not is_over(check_in_list.closes_at, visitor.fmt.now_ms)
             )
-            fields = {"list": day.key if day else next(current, "")}
+            fields = {"list": day.key if day else next(unclosed_list_keys, "")}
             return _render(visitor, "check_ticket.html", event, seat=None, fields=fields)
         if dialog == "takings":
             summary = await visitor.api.read(DoorSummaryOut, f"/v1/events/{event.id}/door-summary")
@@ -88,10 +88,12 @@ class DoorPages:
 
         Links created there are valid for all occurrences.
         """
-        whole = await visitor.enter_series()
-        if not whole.next_event:
-            return visitor.redirect(whole.path)
-        return await self._page(visitor, await visitor.api.read(EventOut, f"/v1/events/{whole.next_event}"))
+        whole_series = await visitor.enter_series()
+        if not whole_series.next_event:
+            return visitor.redirect(whole_series.path)
+        return await self._page(
+            visitor, await visitor.api.read(EventOut, f"/v1/events/{whole_series.next_event}")
+        )
 
     @console_form("/events/{event}/door", "checkTicket", Scope.CHECK_IN)
     async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -107,14 +109,14 @@ class DoorPages:
             reason = Problem(Refusal.UNKNOWN_SEAT) if scan_result(problem) == "cancelled" else problem
             faults = {"ticket": " ".join(visitor.faults(reason).values())}
             # `members` holds the additional JSON fields of the error response.
-            if earlier := problem.members.get("checked_in"):
-                when = visitor.fmt.ago(earlier.time, event.time_zone, with_time=True)
+            if first_check_in := problem.members.get("checked_in"):
+                when = visitor.fmt.ago(first_check_in.time, event.time_zone, with_time=True)
                 faults["ticket"] = visitor.text["door"]["used"].format(time=when)
-            if keys := problem.members.get("valid_days"):
+            if valid_day_keys := problem.members.get("valid_days"):
                 days = (
                     visitor.fmt.day(day.starts_at, event.time_zone, weekday=True, short=True)
                     for day in event.days
-                    if day.key in keys
+                    if day.key in valid_day_keys
                 )
                 faults["ticket"] = visitor.text["door"]["wrong_day"].format(days=", ".join(days))
             return _render(
@@ -145,7 +147,7 @@ class DoorPages:
         until_ms = self.console.clock.now_ms() + _MEMBER_DEVICE_LIFETIME_MS
         user_agent = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.create_device(
-            cached_event, name, user_agent, until_ms, [], session=visitor.visit.session
+            cached_event, name, user_agent, until_ms, lists=[], session=visitor.visit.session
         )
         return self._helpers.redirect_to_check_in(event.id, secret, until_ms)
 
@@ -266,8 +268,8 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
 
 def _possible_days(event: EventOut) -> list[dict[str, str]]:
     """Suggest days for a multi-day event whose tickets would otherwise admit only once."""
-    is_settled = event.days or event.check_in_lists or event.series
-    return [] if is_settled else split_into_days(event.starts_at, event.ends_at)
+    needs_no_suggestion = event.days or event.check_in_lists or event.series
+    return [] if needs_no_suggestion else split_into_days(event.starts_at, event.ends_at)
 
 
 def _can_scan(base_url: str) -> bool:

@@ -148,16 +148,16 @@ class Scanner:
             return result
         return Result(scan.scan_id, "unpaid" if scan.undo else "paid", msgspec.to_builtins(paid))
 
-    async def refused(self, helper: Helper, scan: str, problem: Problem) -> Result:
-        """Convert an API problem into a scan result."""
+    async def refused(self, helper: Helper, scan_id: str, problem: Problem) -> Result:
+        """Convert an API problem into a scan result, with details from its extra JSON fields (`members`)."""
         if problem.status >= 500 or problem.status == _TOO_MANY_REQUESTS:
-            return Result(scan, AGAIN)
-        result = Result(scan, scan_result(problem))
-        other = problem.members.get("other_event")
-        if other is not None:
-            result.result, result.event = "other_event", other.title
-            if other.starts_at:
-                result.event += f" · {self._devices.formatter(helper).when(other.starts_at, 'UTC')}"
+            return Result(scan_id, AGAIN)
+        result = Result(scan_id, scan_result(problem))
+        other_event = problem.members.get("other_event")
+        if other_event is not None:
+            result.result, result.event = "other_event", other_event.title
+            if other_event.starts_at:
+                result.event += f" · {self._devices.formatter(helper).when(other_event.starts_at, 'UTC')}"
         first_check_in = problem.members.get("checked_in")
         if first_check_in is not None:
             result.time = first_check_in.time

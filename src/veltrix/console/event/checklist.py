@@ -171,8 +171,8 @@ class _Steps:
         is_test_mode = account.provider == "practice"
         # Unlike test mode, a real provider's test key issues valid tickets without real payment.
         self.is_test = account.test and not is_test_mode
-        if refused := refused_price_text(visitor, self._event, account.provider):
-            return self._step("account", refused, f"{self._base}/tickets", "warning", dialog=False)
+        if price_warning := refused_price_text(visitor, self._event, account.provider):
+            return self._step("account", price_warning, f"{self._base}/tickets", "warning", dialog=False)
         if not account.test:
             return None
         detail = words["practice" if is_test_mode else "test"]

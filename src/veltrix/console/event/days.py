@@ -117,19 +117,19 @@ class DayPages:
             return visitor.redirect(f"/console/events/{event.id}/people")
         path = f"/v1/events/{event.id}/attendance"
         page = await visitor.api.read(AttendancePage, path, limit=_ATTENDANCE_ROWS, cursor=cursor)
-        attended = {key for row in page.items for key in row.days}
-        begun = {day.key for day in event.days if _has_passed(visitor, event, day.starts_at)}
-        days = [day for day in event.days if not day.cancelled or day.key in attended]
-        so_far = [
+        attended_day_keys = {key for row in page.items for key in row.days}
+        started_day_keys = {day.key for day in event.days if _has_passed(visitor, event, day.starts_at)}
+        days = [day for day in event.days if not day.cancelled or day.key in attended_day_keys]
+        days_until_today = [
             day
             for day in days
-            if day.key in attended or _has_passed(visitor, event, f"{day.starts_at[:10]}T00:00")
+            if day.key in attended_day_keys or _has_passed(visitor, event, f"{day.starts_at[:10]}T00:00")
         ]
         return visitor.page(
             "attendance.html",
             event=event,
-            days=so_far or days,
-            begun=begun,
+            days=days_until_today or days,
+            begun=started_day_keys,
             rows=page.items,
             is_first=not cursor,
             more=f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",

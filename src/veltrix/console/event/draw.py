@@ -41,13 +41,13 @@ class DrawCard(NamedTuple):
 
 
 def draw_card(
-    visitor: Visitor, event: EventOut, stored: Event, totals: EventSummary | None
+    visitor: Visitor, event: EventOut, domain_event: Event, totals: EventSummary | None
 ) -> DrawCard | None:
     """Build the draw panel; None if there is no draw, or the event was cancelled or ended before it."""
     now_ms = visitor.fmt.now_ms
-    phase = stored.draw_phase(now_ms)
+    phase = domain_event.draw_phase(now_ms)
     is_done = phase is DrawPhase.DONE
-    if not (is_done or stored.has_pending_draw):
+    if not (is_done or domain_event.has_pending_draw):
         return None
     counts = None
     if totals and not is_done:
@@ -55,8 +55,10 @@ def draw_card(
         counts = DrawCounts(
             statuses.get("entered", 0), entered_tickets(event, totals), statuses.get("unverified", 0)
         )
-    is_running = phase in (DrawPhase.CLOSED, DrawPhase.DRAWING) and not stored.is_beacon_overdue(now_ms)
-    return DrawCard(_sentences(visitor, stored), counts, draw_page_path(stored), is_done, is_running)
+    is_running = phase in (DrawPhase.CLOSED, DrawPhase.DRAWING) and not domain_event.is_beacon_overdue(now_ms)
+    return DrawCard(
+        _sentences(visitor, domain_event), counts, draw_page_path(domain_event), is_done, is_running
+    )
 
 
 def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int]]:
@@ -67,9 +69,9 @@ def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -
 
 
 def _sentences(visitor: Visitor, event: Event) -> list[str]:
-    words, fmt, terms, progress = visitor.text["draw"], visitor.fmt, event.spec.draw, event.draw
-    assert terms is not None, "the event has a draw"
-    zone, has_beacon = event.spec.time_zone, terms.beacon and not (progress and progress.given_up_ms)
+    words, fmt, draw_settings, progress = visitor.text["draw"], visitor.fmt, event.spec.draw, event.draw
+    assert draw_settings is not None, "the event has a draw"
+    zone, has_beacon = event.spec.time_zone, draw_settings.beacon and not (progress and progress.given_up_ms)
     if progress and progress.finished_ms:
         # `place` is the last position in the drawn order that still got seats.
         time, place = fmt.when(progress.finished_ms, zone, short=True), progress.last_seated_place
@@ -78,7 +80,7 @@ def _sentences(visitor: Visitor, event: Event) -> list[str]:
         ]
         sentences += [words["last_seated"].format(count=place)] if place else []
     elif event.draw_phase(fmt.now_ms) is DrawPhase.OPEN:
-        sentences = [words["open"].format(time=fmt.when(terms.closes_ms, zone, short=True))]
+        sentences = [words["open"].format(time=fmt.when(draw_settings.closes_ms, zone, short=True))]
     elif has_beacon and not (progress and progress.revealed_ms):
         sentences = [words["overdue" if event.is_beacon_overdue(fmt.now_ms) else "waiting"]]
     else:

@@ -130,7 +130,7 @@ class EventListPages:
             list[EventListCard](),
             True,
         )
-        until_s, summaries_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
+        deadline_s, summaries_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
                 cards.append(await _series_card(visitor, event.series))
@@ -141,7 +141,7 @@ class EventListPages:
             if is_paid(event) and occupancy.taken and summaries_left:
                 summaries_left -= 1
                 path = f"/v1/events/{event.id}/summary"
-                totals = None if now_s() > until_s else await visitor.api.read(EventSummary, path)
+                totals = None if now_s() > deadline_s else await visitor.api.read(EventSummary, path)
                 if not (totals and totals.complete):
                     is_complete = False
                 elif totals.payments:

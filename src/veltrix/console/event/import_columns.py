@@ -48,7 +48,11 @@ class ImportPages:
 
     @console_form("/events/{event}/lists/{upload}", "chooseColumns", Scope.WRITE)
     async def choose(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Create a preview of the import with the submitted column mapping, and redirect to it."""
+        """Create a preview of the import with the submitted column mapping, and redirect to it.
+
+        The page is shown again if the chosen columns contain statuses or ticket names that still need
+        mapping.
+        """
         event = visitor.event_id
         upload = quote(visitor.call.params["upload"])
         mapping = {name.removeprefix("column."): field for name, field in fields.items()
@@ -73,12 +77,17 @@ class ImportPages:
             )  # the page has not asked for these statuses yet
         if mapped := _mapped_statuses(statuses, fields):
             body["statuses"] = mapped
-        unknown = _unknown_tickets(ticket_column)
-        if ticket_column and unknown and not ticket_column.field and not unknown.keys() & fields.keys():
+        unknown_ticket_names = _unknown_tickets(ticket_column)
+        if (
+            ticket_column
+            and unknown_ticket_names
+            and not ticket_column.field
+            and not unknown_ticket_names.keys() & fields.keys()
+        ):
             return await self._render_mapping_page(
                 visitor, fields
             )  # the page has not asked for these names yet
-        choices = {name: fields[field] for field, name in unknown.items() if fields.get(field)}
+        choices = {name: fields[field] for field, name in unknown_ticket_names.items() if fields.get(field)}
         if choices:
             body["tickets"] = {name: "" if key == _LEAVE_OUT else key for name, key in choices.items()}
         path = f"/v1/events/{event}/uploads/{upload}/import"
@@ -148,7 +157,10 @@ def _statuses(upload: UploadOut, fields: Fields) -> dict[str, _Status]:
 
 
 def _mapped_statuses(statuses: dict[str, _Status], fields: Fields) -> dict[str, str]:
-    """The choices that differ from the suggestions. An unknown status without a choice is left out."""
+    """Return the chosen statuses that differ from the suggestions, keyed by the text in the file.
+
+    An unknown status without a choice maps to "", which excludes its rows from the import.
+    """
     mapped = {}
     for field, (text, suggested) in statuses.items():
         chosen = fields.get(field) or suggested or _LEAVE_OUT

@@ -95,15 +95,17 @@ def job_status(visitor: Visitor, job: JobOut) -> Badge:
 
 async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     kind, path, is_preview = kind_of(job), f"/v1/jobs/{job.id}/report", job.status == "preview"
-    notable = planned = ReportPage([], None)
-    unusual = sorted(job.counts.keys() - _SUCCESS_RESULTS)
-    if is_preview or (unusual and job.begun and job.status in _ENDED):
-        results = ",".join([*unusual, EXPLAINED])
-        notable = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
+    notable_page = planned_page = ReportPage([], None)
+    unusual_results = sorted(job.counts.keys() - _SUCCESS_RESULTS)
+    if is_preview or (unusual_results and job.begun and job.status in _ENDED):
+        results = ",".join([*unusual_results, EXPLAINED])
+        notable_page = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
     if is_preview and kind.planned:
-        planned = await visitor.api.read(ReportPage, path, result=kind.planned, limit=_ROWS_SHOWN)
+        planned_page = await visitor.api.read(ReportPage, path, result=kind.planned, limit=_ROWS_SHOWN)
     accepted = [
-        row.person for row in (*notable.items, *planned.items) if row.result == "accepted" and row.person
+        row.person
+        for row in (*notable_page.items, *planned_page.items)
+        if row.result == "accepted" and row.person
     ]
     action, button_label = job.order.get("action"), ""
     if is_preview and (count := sum(job.counts.get(result, 0) for result in _WOULD_CHANGE)):
@@ -113,8 +115,8 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     consequences = list(_consequences(visitor, event, job)) if is_preview and action else []
     if consequences and action == Action.APPROVE:
         words, seats = visitor.text["applications"], await read_seats(visitor, event)
-        rest = words["rest_waits" if event.waitlist else "rest_stays"]
-        consequences.append(f"{seats_left(visitor, event, seats)}. {rest}")
+        overflow_text = words["rest_waits" if event.waitlist else "rest_stays"]
+        consequences.append(f"{seats_left(visitor, event, seats)}. {overflow_text}")
     return JobView(
         kind,
         job_title(visitor, event, job),
@@ -124,9 +126,9 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         _hold_warning(visitor, event)
         if is_preview and any(_is_held(person, event) for person in accepted)
         else "",
-        notable.items,
-        [row for row in planned.items if not row.explanation],
-        bool(notable.next_cursor or planned.next_cursor),
+        notable_page.items,
+        [row for row in planned_page.items if not row.explanation],
+        bool(notable_page.next_cursor or planned_page.next_cursor),
         button_label,
         action in _DANGEROUS,
     )
@@ -134,33 +136,35 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
 
 def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[str]:
     """Yield sentences that describe the effects of a bulk action."""
-    words, ending, params = visitor.text["bulk"], visitor.text["end_tickets"], job.order
+    words, discontinuation_words, params = visitor.text["bulk"], visitor.text["end_tickets"], job.order
     amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
     if job.seats:
         yield words["seats"].format(count=job.seats)
     if job.total and params["action"] not in _ACTIONS_WITHOUT_MAIL:
         yield visitor.promise(words["mailed"])
     # Whether only a part of the price is refunded after a cancellation, and the organizer keeps the rest.
-    keeps_rest = (
+    is_partial_cancellation_refund = (
         "from_day" in params
         or "unused" in params
         or (params["action"] == Action.RETURN_PART and event.status == "cancelled")
     )
     if job.total and (
-        hint := words["hints"].get("return_part_cancelled" if keeps_rest else params["action"])
+        hint := words["hints"].get(
+            "return_part_cancelled" if is_partial_cancellation_refund else params["action"]
+        )
     ):
         yield hint
     if params.get("category") and job.total:
-        amounts.insert(0, (ending["give_back"], job.give_back_minor))
+        amounts.insert(0, (discontinuation_words["give_back"], job.give_back_minor))
         if not job.give_back_minor:
-            yield ending["no_money"]
+            yield discontinuation_words["no_money"]
         if params.get("message"):
-            yield ending["written"]
+            yield discontinuation_words["written"]
     elif params["action"] in (Action.RETURN_MONEY, Action.RETURN_PART):
         amounts.insert(0, (words["goes_back"], job.give_back_minor))
-    for text, minor in amounts:
-        if minor:
-            yield text.format(amount=visitor.fmt.money(minor, event.categories[0].price.currency))
+    for text, amount_minor in amounts:
+        if amount_minor:
+            yield text.format(amount=visitor.fmt.money(amount_minor, event.categories[0].price.currency))
 
 
 def _hold_warning(visitor: Visitor, event: EventOut) -> str:

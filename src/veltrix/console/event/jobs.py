@@ -96,7 +96,7 @@ class JobPages:
             problem,
             event=event,
             group=await describe(visitor, event, selection),
-            orders=(await search(visitor, selection, 1)).total,
+            orders=(await search(visitor, selection, limit=1)).total,
             selection=urlencode(selection),
             from_day=from_day,
             actions=[action.value for action in offered if action not in hidden_actions],

@@ -81,10 +81,12 @@ class MessagePages:
 
         A new message goes to all upcoming ones.
         """
-        whole, api, rows = await visitor.enter_series(), visitor.api, []
-        since = datetime.fromisoformat(whole.now).date() - timedelta(days=limits.SERIES_MESSAGES_PAST_DAYS)
+        whole_series, api, rows = await visitor.enter_series(), visitor.api, []
+        since = datetime.fromisoformat(whole_series.now).date() - timedelta(
+            days=limits.SERIES_MESSAGES_PAST_DAYS
+        )
         query = {"from": since, "limit": limits.SERIES_MESSAGES_DATES_MAX}
-        dates = (await api.read(SeriesDatePage, f"{whole.api_path}/dates", **query)).items
+        dates = (await api.read(SeriesDatePage, f"{whole_series.api_path}/dates", **query)).items
         for path in (f"/v1/events/{date.event}" for date in dates if date.event):
             if messages := (await api.read(MessagePage, f"{path}/messages")).items:
                 event = await api.read(EventOut, path)
@@ -93,8 +95,9 @@ class MessagePages:
             "messages.html",
             rows=sorted(rows, key=lambda row: row.message.created_at, reverse=True),
             next_page="",
-            new=whole.next_event and f"/console/events/{whole.next_event}/messages/new?dates=upcoming",
-            zone=whole.series.time_zone,
+            new=whole_series.next_event
+            and f"/console/events/{whole_series.next_event}/messages/new?dates=upcoming",
+            zone=whole_series.series.time_zone,
         )
 
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
@@ -143,7 +146,9 @@ class MessagePages:
         stopping = fields["action"] == "stop"
         if not stopping and not confirmed(fields):
             return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", people=0)
-        if stopping == (message.status in ("sending", "sent")):  # otherwise the form is stale
+        # DELETE stops a message once sending has begun, and deletes it before that. Skip the request if
+        # the form is stale, and the effect would not be the one that the member asked for.
+        if stopping == (message.status in ("sending", "sent")):
             await visitor.api.delete(_path(visitor))
         base = f"/console/events/{visitor.event_id}/messages"
         return (
@@ -176,13 +181,13 @@ async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | N
                 MessageView, "POST", f"{base}/messages", body, key=fields.get("key", "")
             )
         else:
-            match = {"if-match": f'"{fields["version"]}"'} if fields.get("version") else {}
-            saved = await visitor.api.call(MessageView, "PUT", _path(visitor), body, headers=match)
+            version_header = {"if-match": f'"{fields["version"]}"'} if fields.get("version") else {}
+            saved = await visitor.api.call(MessageView, "PUT", _path(visitor), body, headers=version_header)
     except Problem as problem:
         return await _form(visitor, event, fields, problem, message=message)
-    later = body["send"] and body["send"]["when"] != "now"
-    done = "saved" if action == "draft" else "message_planned" if later else "message_sent"
-    return visitor.redirect(f"/console/events/{event.id}/messages/{saved.message.id}", done)
+    is_scheduled = body["send"] and body["send"]["when"] != "now"
+    success_key = "saved" if action == "draft" else "message_planned" if is_scheduled else "message_sent"
+    return visitor.redirect(f"/console/events/{event.id}/messages/{saved.message.id}", success_key)
 
 
 async def _form(
@@ -204,12 +209,13 @@ async def _form(
     faults = _by_field(visitor.faults(problem))
     if "texts" in faults:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
-    # `earlier` describes the attendees of earlier events, who can be chosen as recipients instead.
-    earlier, count_texts, count = await reach(visitor, event, fields), visitor.text["messages"], people.total
+    # The attendees of past events can be chosen as recipients instead.
+    past_audience = await reach(visitor, event, fields)
+    count_texts, count = visitor.text["messages"], people.total
     if fields.get("audience") == EARLIER:
         count_texts, count = (
-            visitor.text["news"] if earlier.complete else visitor.text["news"]["about"],
-            earlier.people,
+            visitor.text["news"] if past_audience.complete else visitor.text["news"]["about"],
+            past_audience.people,
         )
     elif "dates" in body and not problem:
         count_texts, count = visitor.text["news"]["about"], await _count_in_series(visitor, event, body)
@@ -222,7 +228,7 @@ async def _form(
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
     filters = await filter_fields(visitor, event, totals.tags, fields)
     # Filters that have no visible input must still be submitted with the form.
-    without_field = body["to"].keys() - {"q", *(field.name for field in filters)}
+    hidden_filters = body["to"].keys() - {"q", *(field.name for field in filters)}
     return visitor.page(
         "write_message.html",
         problem,
@@ -233,12 +239,12 @@ async def _form(
         languages=languages,
         filters=filters,
         selection=body["to"],
-        carried={name: body["to"][name] for name in sorted(without_field)},
+        carried={name: body["to"][name] for name in sorted(hidden_filters)},
         group=await _recipients(visitor, event, body["to"], people),
         size=count_texts["size"].format(count=count),
         is_loading=not people.complete,
         readers=[(order.id, order.contact.name) for order in people.items if order.contact],
-        earlier=earlier.events,
+        earlier=past_audience.events,
         preview=preview,
         body=preview and mail_body(preview.html),
         is_tested=action == "test",
@@ -246,7 +252,7 @@ async def _form(
 
 
 async def _confirmation_page(
-    visitor: Visitor, event: EventOut, fields: Fields, sizes: object, count: int
+    visitor: Visitor, event: EventOut, fields: Fields, count_texts: object, count: int
 ) -> HttpResponse:
     return visitor.page(
         "send_message.html",
@@ -255,7 +261,7 @@ async def _confirmation_page(
         sent=[
             (name, value) for name, value in fields.items() if name not in ("csrf", "key", "lang", "action")
         ],
-        sizes=sizes,
+        sizes=count_texts,
         count=count,
         forecast=await mail_forecast(visitor, event.time_zone, count) if fields["when"] == "now" else "",
     )
@@ -269,12 +275,12 @@ async def _count_in_series(visitor: Visitor, event: EventOut, body: dict[str, An
 
 
 async def _preview(
-    visitor: Visitor, event: EventOut, written: dict[str, Fields], fields: Fields
+    visitor: Visitor, event: EventOut, texts_by_locale: dict[str, Fields], fields: Fields
 ) -> MessagePreview | None:
     """Preview the message; None until it has a subject and a text."""
-    if not written or not all(all(words.values()) for words in written.values()):
+    if not texts_by_locale or not all(all(words.values()) for words in texts_by_locale.values()):
         return None
-    body = {"texts": written, "registration": fields.get("as") or None, "earlier": earlier_in(fields)}
+    body = {"texts": texts_by_locale, "registration": fields.get("as") or None, "earlier": earlier_in(fields)}
     return await visitor.api.call(MessagePreview, "POST", f"/v1/events/{event.id}/message-preview", body)
 
 
@@ -299,10 +305,10 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
     elif when != "now":
         days = parse_count(fields.get(f"{when}.days", ""))
         send["hours"] = days * _DAY_H if isinstance(days, int) else days
-    to = {name: fields[name] for name in SELECTION if fields.get(name, "").strip()}
-    body = {"to": to, "guests": bool(fields.get("guests")), "texts": texts, "send": send}
-    if earlier := earlier_in(fields):
-        return body | {"to": {}, "earlier": earlier}
+    recipient_filters = {name: fields[name] for name in SELECTION if fields.get(name, "").strip()}
+    body = {"to": recipient_filters, "guests": bool(fields.get("guests")), "texts": texts, "send": send}
+    if past_event_ids := earlier_in(fields):
+        return body | {"to": {}, "earlier": past_event_ids}
     options = {"pinned": bool(fields.get("pinned")), "dates": fields.get("dates")}
     return body | {name: value for name, value in options.items() if value}
 

@@ -1,4 +1,8 @@
-"""An event's overview page (sales, revenue and tasks), its status actions and the live view."""
+"""An event's overview page (sales, revenue and tasks), its status actions and the live view.
+
+When an event is cancelled, the form field `return_money` selects the refunds: "1" for everything, "unused"
+for unused tickets, "remaining" for the remaining days, and "" to postpone them.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +97,7 @@ class OverviewPages:
     @console_form("/events/{event}", "eventAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Open, close, cancel, archive or delete the event."""
-        event = visitor.event_id
+        event_id = visitor.event_id
         action = fields.get("action", "")
         fields["key"] = fields.get("key") or visitor.new_key()
         if action in _ARCHIVING:
@@ -101,23 +105,31 @@ class OverviewPages:
         if action not in _ACTIONS:
             raise Problem("not_found")
         if not confirmed(fields):
-            current = await read_event(visitor)
-            if action == "open" and current.status == "draft" and (is_paid(current) or current.draw):
-                return visitor.redirect(f"/console/events/{event}/opening")
+            current_event = await read_event(visitor)
+            if (
+                action == "open"
+                and current_event.status == "draft"
+                and (is_paid(current_event) or current_event.draw)
+            ):
+                return visitor.redirect(f"/console/events/{event_id}/opening")
             if action == "cancel":
-                if current.status == "ended" and not await self._can_cancel_ended(event):
+                if current_event.status == "ended" and not await self._can_cancel_ended(event_id):
                     return await self._overview(visitor, Problem("event_ended"))
-                return await _ask_to_cancel(visitor, current, fields, self.console.clock.now_ms())
+                return await _ask_to_cancel(visitor, current_event, fields, self.console.clock.now_ms())
             return ask_confirmation(
-                visitor, current, fields, f"{action}_event", await count_recipients(visitor, current)
+                visitor,
+                current_event,
+                fields,
+                f"{action}_event",
+                await count_recipients(visitor, current_event),
             )
         with on_problem(self._overview, visitor):
             if action == "delete":
-                await visitor.api.delete(f"/v1/events/{event}", key=fields["key"])
+                await visitor.api.delete(f"/v1/events/{event_id}", key=fields["key"])
                 return visitor.redirect("/console", "event_delete")
-            await visitor.api.post(f"/v1/events/{event}/{action}", key=fields["key"])
+            await visitor.api.post(f"/v1/events/{event_id}/{action}", key=fields["key"])
         # Choose the success message. The field `sure` lists the confirmations that the member has given.
-        done = "date_cancel" if _CANCEL_DATE in fields["sure"].split() else f"event_{action}"
+        success_key = "date_cancel" if _CANCEL_DATE in fields["sure"].split() else f"event_{action}"
         if action == "cancel" and (refund := fields.get("return_money")):
             # The refund job is a second request, so it needs a different idempotency key.
             body, key = {"action": "return_money", "at_once": True}, f"{fields['key']}+"
@@ -125,9 +137,9 @@ class OverviewPages:
                 body["from_day"] = fields.get("from_day", "")
             elif refund == "unused":
                 body["unused"] = True
-            job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/actions", body, key=key)
-            return visitor.redirect(f"/console/events/{event}/jobs/{job.id}", done)
-        return visitor.redirect(f"/console/events/{event}", done)
+            job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event_id}/actions", body, key=key)
+            return visitor.redirect(f"/console/events/{event_id}/jobs/{job.id}", success_key)
+        return visitor.redirect(f"/console/events/{event_id}", success_key)
 
     async def _can_cancel_ended(self, event_id: str) -> bool:
         """Return whether the event ended recently, and its version of the business rules allows cancelling
@@ -154,11 +166,11 @@ class OverviewPages:
                 "draft.html", problem, event=event, checklist=await checklist_of(visitor, event)
             )
         (seats, occupancy), totals = await _seats(visitor, event), await self._totals(visitor, event)
-        stored = (await self._event_cache.latest(event.id)).event
+        domain_event = (await self._event_cache.latest(event.id)).event
         curve = curve_of(event, totals.hours if totals else [])
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
         choices = choices_for(event, others, limits.COMPARED_EVENTS_MAX)
-        compared, yesterday = (
+        compared, same_hour_yesterday = (
             _comparison_event(visitor, event, choices),
             visitor.fmt.now_ms // HOUR_MS - _DAY_H,
         )
@@ -171,8 +183,8 @@ class OverviewPages:
             totals=totals,
             sold=_sales_rows(visitor, event, totals) if totals else [],
             waiting=_waiting(event, totals) if totals else seats.waiting,
-            draw=draw_card(visitor, event, stored, totals),
-            lately=sum(count for hour, count in curve.hours.items() if hour > yesterday),
+            draw=draw_card(visitor, event, domain_event, totals),
+            lately=sum(count for hour, count in curve.hours.items() if hour > same_hour_yesterday),
             tasks=await event_task_lines(visitor, event) if totals else [],
             invited=await read_invited(visitor, event) if totals and event.invited_only else None,
             answers=await short_answers(visitor, event) if totals else None,
@@ -198,11 +210,11 @@ class OverviewPages:
             if not task.cancelled():
                 task.exception()  # a persistent error surfaces on the next request
 
-        counting = asyncio.create_task(summary_of(visitor, event.id))
-        self._counting.add(counting)
-        counting.add_done_callback(on_done)
-        done, _ = await asyncio.wait([counting], timeout=_SUMMARY_TIMEOUT_S)
-        totals = counting.result() if done else None
+        summary_task = asyncio.create_task(summary_of(visitor, event.id))
+        self._counting.add(summary_task)
+        summary_task.add_done_callback(on_done)
+        done, _ = await asyncio.wait([summary_task], timeout=_SUMMARY_TIMEOUT_S)
+        totals = summary_task.result() if done else None
         return totals if totals and totals.complete else None
 
 
@@ -335,12 +347,11 @@ def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]
     chosen = visitor.query.get("beside") or cookies_of(visitor.call).get(_COMPARISON_COOKIE, "")
     if chosen == _NONE:
         return None
-    named = (choice for choice in choices if _name_of(choice, visitor) == _name_of(event, visitor))
-    return next((choice for choice in choices if choice.id == chosen), next(named, None))
+    same_name_events = (choice for choice in choices if _name_of(choice, visitor) == _name_of(event, visitor))
+    return next((choice for choice in choices if choice.id == chosen), next(same_name_events, None))
 
 
 def _name_of(event: EventOut, visitor: Visitor) -> str:
-    """An event's name without its year."""
     return re.sub(r"\W*\d+\W*", "", fold_name(text_of(event.title, visitor)))
 
 

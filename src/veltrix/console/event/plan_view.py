@@ -61,7 +61,7 @@ class PlanView(NamedTuple):
 
 
 class PlanWords:
-    """Puts predictions into a reader's language."""
+    """Formats a load prediction in the member's language."""
 
     def __init__(self, fmt: Formatter) -> None:
         self._fmt = fmt
@@ -69,7 +69,7 @@ class PlanWords:
 
     def view(self, prediction: PredictionOut, plan: PlanOut) -> PlanView:
         trouble, verdict, seats = prediction.trouble, prediction.verdict, plan.seats
-        answer, detail = (
+        headline, detail = (
             self._describe_trouble(trouble, verdict) if trouble else self._describe_success(prediction, seats)
         )
         if plan.draw is DrawState.PENDING:
@@ -77,7 +77,7 @@ class PlanWords:
             full = self._words["draw"]["full"].format(count=limits.DRAW_ENTRIES_MAX) if is_full else ""
             detail = f"{detail if trouble else ''} {self._words['draw']['pending']} {full}".strip()
         return PlanView(
-            answer,
+            headline,
             detail,
             list(self._rows(prediction, seats)),
             self._failure(prediction.failure),
@@ -101,21 +101,23 @@ class PlanWords:
         sentence = (
             words["yes"] if prediction.verdict is Verdict.HOLDS else words["slow"][prediction.waits_for]
         )
-        answer = sentence.format(time=self.duration(prediction.total_wait_s.high))
+        headline = sentence.format(time=self.duration(prediction.total_wait_s.high))
         if prediction.turned_away:
-            answer += " " + words["turned_away"].format(count=prediction.turned_away)
+            headline += " " + words["turned_away"].format(count=prediction.turned_away)
         if not seats:
-            return answer, words["no_seats"]
-        return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
+            return headline, words["no_seats"]
+        return headline, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words[
+            "seats_left"
+        ]
 
     def _describe_trouble(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
         # Round to whole percent, at least 1. `format_percent` takes basis points.
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
-        answer = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
+        headline = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
         if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
-            return answer, self._words["no_memory"]
-        return answer, self._words["trouble"][trouble.kind].format(low=low, high=high)
+            return headline, self._words["no_memory"]
+        return headline, self._words["trouble"][trouble.kind].format(low=low, high=high)
 
     def _rough(self, count: float) -> str:
         """Format a count with two significant digits."""
@@ -160,8 +162,8 @@ class PlanWords:
     def _effect(self, change: PlanChange, verdict: Verdict) -> str:
         before, after = self._durations(change.before_s, change.after_s)
         effect = self._words["effects"][change.kind if change.kind in _WITH_SAME_QUEUE else "faster"]
-        then = "" if verdict is Verdict.HOLDS else " " + self._words["then"][change.verdict]
-        return f"{effect.format(before=before, after=after)}{then}"
+        new_verdict_text = "" if verdict is Verdict.HOLDS else " " + self._words["then"][change.verdict]
+        return f"{effect.format(before=before, after=after)}{new_verdict_text}"
 
     def _draw_effect(self, prediction: PredictionOut) -> str:
         """Describe the effect of a draw; empty unless one is suggested."""
@@ -184,20 +186,20 @@ class PlanWords:
         best = next((change for change in prediction.changes if change.kind not in _WITH_SAME_QUEUE), None)
         seconds = (len(curve.waiting) - 1) * curve.step_s
         unit = _unit_of(seconds)
-        times, counts = round_scale(max(1, math.ceil(seconds / _UNITS_S[unit]))), round_scale(peak)
-        end_s = times[0] * _UNITS_S[unit]
+        time_ticks, count_ticks = round_scale(max(1, math.ceil(seconds / _UNITS_S[unit]))), round_scale(peak)
+        end_s = time_ticks[0] * _UNITS_S[unit]
         return QueueChart(
-            _path(curve, end_s, counts[0]),
-            _path(best.curve, end_s, counts[0]) if best else "",
+            _path(curve, end_s, count_ticks[0]),
+            _path(best.curve, end_s, count_ticks[0]) if best else "",
             words["legend"].format(change=self._title(best)) if best else "",
-            counts,
-            [words["axis"][unit].format(time=time) for time in reversed(times)],
+            count_ticks,
+            [words["axis"][unit].format(time=time) for time in reversed(time_ticks)],
             words["chart"].format(people=self._rough(peak), time=self.span(prediction.all_answered_s)),
         )
 
 
 def _unit_of(seconds: float) -> str:
-    return next((unit for unit, most_s in _UNITS_UP_TO_S.items() if seconds <= most_s), "hours")
+    return next((unit for unit, max_s in _UNITS_UP_TO_S.items() if seconds <= max_s), "hours")
 
 
 def _path(curve: PlanCurve, end_s: int, top: int) -> str:

@@ -80,12 +80,12 @@ class PrintPages:
             if fields.get("for_all"):
                 await visitor.api.put("/v1/print-design", design)
         page = f"/console/events/{event.id}/print"
-        group = selection_of(visitor)
+        selection = selection_of(visitor)
         if action != "print":
-            return visitor.redirect(f"{page}?{urlencode({'kind': kind, **group})}", "saved")
+            return visitor.redirect(f"{page}?{urlencode({'kind': kind, **selection})}", "saved")
         file = _FILE_OF[kind]
         options = {name: fields[name] for name in ("skip", "paper", "category", "status") if fields.get(name)}
-        query = {name: text for name, text in {**group, **options}.items() if name in _FILES[file]}
+        query = {name: text for name, text in {**selection, **options}.items() if name in _FILES[file]}
         return visitor.redirect(f"{page}/{file}?{urlencode(query)}")
 
     @console_page("GET", "/events/{event}/print/{name}", "printFile", Scope.READ)
@@ -116,7 +116,7 @@ class PrintPages:
         visitor: Visitor, event: EventOut, kind: str, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         faults = visitor.faults(problem)
-        group, parameters = selection_of(visitor), visitor.query
+        selection, parameters = selection_of(visitor), visitor.query
         page = f"/console/events/{event.id}/print"
         design_fields = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
@@ -133,10 +133,12 @@ class PrintPages:
                 if key in _ticket_type_keys(event)
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
-            group=group,
-            group_text=await describe(visitor, event, group) if group and group != everybody(event) else "",
+            group=selection,
+            group_text=await describe(visitor, event, selection)
+            if selection and selection != everybody(event)
+            else "",
             kinds=[
-                Link(label, f"{page}?{urlencode({'kind': name, **group})}", current=name == kind)
+                Link(label, f"{page}?{urlencode({'kind': name, **selection})}", current=name == kind)
                 for name, label in visitor.text["print"]["kinds"].items()
             ],
             chosen=fields.get("category") or parameters.get("category", ""),
@@ -164,9 +166,9 @@ def _default_texts(visitor: Visitor, event: EventOut) -> Fields:
 
 def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -> Fields:
     """Convert the saved design for `kind` (badges, certificates or lists) to form fields."""
-    part = msgspec.structs.asdict(getattr(design, kind))
-    fields = {name: str(part.get(name, "")) for name in _TEXT_FIELDS[kind]}
-    fields |= {name: "1" for name in _CHECKBOX_FIELDS[kind] if part.get(name)}
+    design_values = msgspec.structs.asdict(getattr(design, kind))
+    fields = {name: str(design_values.get(name, "")) for name in _TEXT_FIELDS[kind]}
+    fields |= {name: "1" for name in _CHECKBOX_FIELDS[kind] if design_values.get(name)}
     if kind == "certificates":
         fields |= {name: fields[name] or text for name, text in _default_texts(visitor, event).items()}
     if kind == "badges":
@@ -185,20 +187,22 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
 
 def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[str, Any]:
     """Parse the form into the design for `kind`."""
-    part: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXT_FIELDS[kind]}
-    part |= {name: bool(fields.get(name)) for name in _CHECKBOX_FIELDS[kind]}
+    design_values: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXT_FIELDS[kind]}
+    design_values |= {name: bool(fields.get(name)) for name in _CHECKBOX_FIELDS[kind]}
     if kind == "certificates":
-        part |= {name: "" for name, text in _default_texts(visitor, event).items() if part[name] == text}
+        design_values |= {
+            name: "" for name, text in _default_texts(visitor, event).items() if design_values[name] == text
+        }
     if kind == "badges":
         labels = fields.get("labels", "")
         custom_size = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"
-        part["labels"] = custom_size if labels == _CUSTOM_SIZE else labels
-        part["colours"] = {
+        design_values["labels"] = custom_size if labels == _CUSTOM_SIZE else labels
+        design_values["colours"] = {
             key: fields[f"{_COLOUR_FIELD_PREFIX}{key}"].lower()
             for key in _ticket_type_keys(event)
             if fields.get("coloured") and fields.get(f"{_COLOUR_FIELD_PREFIX}{key}")
         }
-    return part
+    return design_values
 
 
 def _kind(parameters: Fields) -> str:

@@ -115,10 +115,12 @@ async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
 def _answers(
     visitor: Visitor, event: EventOut, question: QuestionTotals, limit: int | None = None
 ) -> Answers:
-    words, answers, blank = visitor.text["reports"], question.answers[:limit], question.unanswered
+    words, answers, unanswered = visitor.text["reports"], question.answers[:limit], question.unanswered
     # Add a line for the people who gave no answer. `places` counts those who have seats.
-    if question.kind != "file" and blank and blank.places + blank.waiting:
-        answers.append(AnswerTotal(blank.places, blank.unpaid, blank.waiting, "", words["unanswered"]))
+    if question.kind != "file" and unanswered and unanswered.places + unanswered.waiting:
+        answers.append(
+            AnswerTotal(unanswered.places, unanswered.unpaid, unanswered.waiting, "", words["unanswered"])
+        )
     lines = []
     for answer in answers:
         counts = {"unpaid": answer.unpaid, "waiting": answer.waiting}

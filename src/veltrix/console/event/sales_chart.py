@@ -57,15 +57,15 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
     """
     if not any(current.hours.values()):
         return None
-    now, starts = fmt.now_ms // HOUR_MS, current.starts_ms // HOUR_MS
+    now_hour, start_hour = fmt.now_ms // HOUR_MS, current.starts_ms // HOUR_MS
     # The earlier event's sales, moved in time so that both events start at the same hour.
     shifted = {}
     if earlier is not None:
         shift = (current.starts_ms - earlier.starts_ms) // HOUR_MS
-        shifted = {hour + shift: count for hour, count in earlier.hours.items() if hour + shift <= starts}
-    end = max(starts if shifted else min(now, starts), *current.hours) + 1
-    first, hours = _span(min([*current.hours, *shifted]), end, zone)
-    counts = round_scale(max(sum(current.hours.values()), sum(shifted.values())))
+        shifted = {hour + shift: count for hour, count in earlier.hours.items() if hour + shift <= start_hour}
+    end_hour = max(start_hour if shifted else min(now_hour, start_hour), *current.hours) + 1
+    first_hour, axis_hours = _span(min([*current.hours, *shifted]), end_hour, zone)
+    count_ticks = round_scale(max(sum(current.hours.values()), sum(shifted.values())))
 
     def line(tickets_by_hour: dict[int, int], until: int) -> str:
         """Return the SVG path of the cumulative sales, as a step line."""
@@ -73,18 +73,19 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
         for hour in sorted(tickets_by_hour):
             total += tickets_by_hour[hour]
             steps.append(
-                f"H{(hour - first) / hours * _WIDTH:.1f}V{_HEIGHT - total / counts[0] * _HEIGHT:.1f}"
+                f"H{(hour - first_hour) / axis_hours * _WIDTH:.1f}"
+                f"V{_HEIGHT - total / count_ticks[0] * _HEIGHT:.1f}"
             )
-        return f"{''.join(steps)}H{(until - first) / hours * _WIDTH:.1f}"
+        return f"{''.join(steps)}H{(until - first_hour) / axis_hours * _WIDTH:.1f}"
 
-    current_line = line(current.hours, min(now + 1, end))
+    current_line = line(current.hours, min(now_hour + 1, end_hour))
     return Chart(
         line=current_line,
         area=f"{current_line}V{_HEIGHT}Z",
-        beside=line(shifted, end) if shifted else "",
-        then=sum(count for hour, count in shifted.items() if hour <= now),
-        counts=counts,
-        times=list(_times(first, hours, zone, fmt)),
+        beside=line(shifted, end_hour) if shifted else "",
+        then=sum(count for hour, count in shifted.items() if hour <= now_hour),
+        counts=count_ticks,
+        times=list(_times(first_hour, axis_hours, zone, fmt)),
     )
 
 
@@ -103,12 +104,11 @@ def _span(first: int, end: int, zone: str) -> tuple[int, int]:
 
 
 def _times(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
-    """The labels of the axis of time."""
     for part in range(_PARTS + 1):
         time_ms = (first + hours * part // _PARTS) * HOUR_MS
         if hours <= _SHORT_H:
             yield fmt.time(time_ms, zone)
-        else:  # the clocks may have changed since the first midnight
+        else:  # add two hours, so that a daylight saving change cannot yield the previous day
             yield fmt.day(time_ms + 2 * HOUR_MS, zone, short=True)
 
 

@@ -130,10 +130,10 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
             return visitor.page("refund_file.html", problem, event=event, file=file, transfers=transfers)
     page = await _refunds(visitor, query.get("cursor", ""))
     unconfirmed = [refund for refund in page.items if refund.unconfirmed and not refund.file]
-    unsent, since = [file for file in files if file.state != "sent"], ""
+    unsent, backup_time = [file for file in files if file.state != "sent"], ""
     if unconfirmed or any(file.unconfirmed for file in files):
         tasks = await visitor.api.read(RestoreTasks, f"{_event_path(visitor)}/restore-tasks")
-        since = visitor.fmt.when(tasks.backup_at or 0, event.time_zone, short=True)
+        backup_time = visitor.fmt.when(tasks.backup_at or 0, event.time_zone, short=True)
     return visitor.page(
         "bank_refunds.html",
         problem,
@@ -145,7 +145,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
         ),
         can_ask=any(map(_can_be_asked, page.items)),
         unconfirmed=unconfirmed,
-        since=since,
+        since=backup_time,
         unsent_files=unsent,
         sent_files=[file for file in files if file.state == "sent"],
         outdated={

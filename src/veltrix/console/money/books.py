@@ -57,8 +57,10 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
         if count := sum(
             is_of_month(payment.day, payment.created_at, month) for payment in unmatched_payments
         ):
-            waiting = visitor.text["invoices"]["open_questions"].format(count=count)
-            return ask_confirmation(visitor, None, fields, "books_with_questions", people=0, who=waiting)
+            unmatched_note = visitor.text["invoices"]["open_questions"].format(count=count)
+            return ask_confirmation(
+                visitor, None, fields, "books_with_questions", people=0, who=unmatched_note
+            )
         # The field `sure` lists the confirmations that the member has already given.
         if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
             "sure", ""

@@ -122,25 +122,25 @@ async def _form(
     """Render a part's dialog, or the full setup if no part is given or other fields have errors."""
     faults = {name: text for name, text in (faults or {}).items() if name in values}
     is_dialog = bool(part) and faults.keys() <= set(_PARTS[part])
-    asked = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
-    extra_fields = [name for name in dict.fromkeys(asked) if name not in _SETUP]
-    shown, origin = _PARTS[part] if is_dialog else (*_SETUP, *extra_fields), origin_of(visitor)
+    required_fields = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
+    extra_fields = [name for name in dict.fromkeys(required_fields) if name not in _SETUP]
+    visible_fields, origin = _PARTS[part] if is_dialog else (*_SETUP, *extra_fields), origin_of(visitor)
     address_parts = [values.get(name) for name in ("name", "street", "postal_code", "city")]
-    is_known = all(address_parts) and not faults.keys() & {*_PARTS["seller"], "tax_number"}
+    is_address_complete = all(address_parts) and not faults.keys() & {*_PARTS["seller"], "tax_number"}
     return visitor.page(
         "invoice_setting.html" if is_dialog else "invoice_setup.html",
         problem,
         i=document_words(visitor, receipts=bool(values.get("receipts"))),
         part=part,
-        shown=shown,
+        shown=visible_fields,
         further=extra_fields,
-        seller="{}, {}, {} {}".format(*address_parts) if is_known else "",
+        seller="{}, {}, {} {}".format(*address_parts) if is_address_complete else "",
         action=with_origin(_PAGE, origin),
         back=origin or (_PAGE if is_dialog else "/console/finances"),
         kept={
             name: "1" if value is True else value
             for name, value in values.items()
-            if value and name not in shown
+            if value and name not in visible_fields
         },
         fields=values,
         faults=faults,

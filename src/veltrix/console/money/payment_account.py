@@ -70,9 +70,9 @@ class PaymentAccountPages:
                 and "test" not in fields
                 and not (account and account.test)
             ):
-                selling = _titles(visitor, await _sold_online(visitor, "open"))
-                if selling:  # ask in the dialog, because a confirmation page would embed the secret key
-                    return _dialog(visitor, account, fields, invalid_body(), selling)
+                open_event_titles = _titles(visitor, await _sold_online(visitor, "open"))
+                if open_event_titles:  # ask in the dialog: a confirmation page would embed the secret key
+                    return _dialog(visitor, account, fields, invalid_body(), open_event_titles)
             # The API key, the webhook signing secret, and the token for reading payouts.
             secrets = {name: fields.get(name, "") for name in ("secret", "notice_secret", "books_secret")}
             methods = [method for method in METHODS.get(provider, ()) if fields.get(f"{provider}.{method}")]
@@ -142,7 +142,7 @@ def _dialog(
 ) -> HttpResponse:
     """Render a settings dialog without secrets.
 
-    `selling` names the events whose tickets a test key would make free.
+    `open_event_titles` names the events whose tickets a test key would make free.
     """
     provider = fields["provider"]
     is_connected = account is not None and account.provider == provider
@@ -168,9 +168,9 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         for event in await _sold_online(visitor, "open")
         if event.payment and not event.payment.transfer and not event.payment.at_door
     ]
-    name = ("end_practice" if account.provider == "practice" else "remove_account") + "_selling" * bool(
-        online_only_events
-    )
+    confirmation_name = (
+        "end_practice" if account.provider == "practice" else "remove_account"
+    ) + "_selling" * bool(online_only_events)
     words = visitor.text["payment_account"]
     # `practised` is the number of orders made in test mode.
     test_orders_note = words["practised" if account.practised else "practised_zero"].format(
@@ -180,10 +180,12 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
         visitor,
         None,
         {"action": "remove"},
-        name,
+        confirmation_name,
         people=0,
         who=test_orders_note,
-        money=_titles(visitor, online_only_events),  # these texts use the placeholder for event titles
+        money=_titles(
+            visitor, online_only_events
+        ),  # this confirmation shows event titles in place of an amount
     )
 
 

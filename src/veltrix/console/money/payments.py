@@ -87,12 +87,12 @@ async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None
     """Ask for confirmation before recording failed refunds as sent; None if they are already settled."""
     for payment in await _problems(visitor):
         if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
-            people = len({refund.registration for refund in owed})
+            recipient_count = len({refund.registration for refund in owed})
             # After a ticket transfer, the original payer (`owed_to`) is notified too.
-            people += any(refund.owed_to and refund.owed_to.email for refund in owed)
+            recipient_count += any(refund.owed_to and refund.owed_to.email for refund in owed)
             money = visitor.fmt.money(sum(refund.amount_minor for refund in owed), payment.currency)
             return ask_confirmation(
-                visitor, await read_event(visitor), fields, "returned_otherwise", people, money=money
+                visitor, await read_event(visitor), fields, "returned_otherwise", recipient_count, money=money
             )
     return None
 
@@ -130,7 +130,7 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
     def money(minor: int) -> str:
         return visitor.fmt.money(minor, sums.currency)
 
-    def people(state: str) -> Link | None:
+    def orders_link(state: str) -> Link | None:
         count, href = sums.registrations.get(state), f"/console/events/{event.id}/people?payment={state}"
         return Link(words["orders"].format(count=count), href) if count else None
 
@@ -143,21 +143,23 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
         )
     ]
     # A refund is undecided until the organizer grants it or keeps the money as a fee.
-    label, refund_minor, undecided = words["to_return"], sums.refund_minor, ""
+    label, refund_minor, undecided_note = words["to_return"], sums.refund_minor, ""
     if event.status == "cancelled":
         refund_minor = sums.paid_minor - sums.fee_minor
     else:
-        figures.append(Figure(words["still_owed"], money(sums.due_minor), link=people("due")))
+        figures.append(Figure(words["still_owed"], money(sums.due_minor), link=orders_link("due")))
         if undecided_minor := min(sums.undecided_minor, refund_minor):
             label = words["open_refunds"]
             if undecided_minor < refund_minor:
-                undecided = words["undecided_part"].format(amount=money(undecided_minor))
-    owed = await visitor.api.read(
+                undecided_note = words["undecided_part"].format(amount=money(undecided_minor))
+    bank_refunds = await visitor.api.read(
         TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_PAGE_SIZE
     )
-    by_bank = Link(words["by_bank"], f"{payments_page(visitor)}/refunds")
-    refund_link = by_bank if owed.items or owed.next_cursor else people("refund_owed")
-    figures.append(Figure(label, money(refund_minor), undecided, refund_link))
+    bank_refunds_link = Link(words["by_bank"], f"{payments_page(visitor)}/refunds")
+    refund_link = (
+        bank_refunds_link if bank_refunds.items or bank_refunds.next_cursor else orders_link("refund_owed")
+    )
+    figures.append(Figure(label, money(refund_minor), undecided_note, refund_link))
     if sums.withdrawn_minor:
         figures.append(Figure(visitor.text["books"]["withdrawn"], money(sums.withdrawn_minor)))
     return [*figures, Figure(words["returned"], money(sums.returned_minor))]

@@ -85,13 +85,13 @@ def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]
     """Return the possible answers for an unmatched transfer, the suggested one first."""
     words, reason = visitor.text["payments"], question.reason
 
-    def answer(text: str, action: str) -> Link:
-        """Return a button that posts `action`. `text` is the key of its label."""
-        return Link(words[text], "", action=action)
+    def answer(label_key: str, action: str) -> Link:
+        """Return a button that posts `action`."""
+        return Link(words[label_key], "", action=action)
 
-    def choose(text: str) -> Link:
+    def choose(label_key: str) -> Link:
         """Return a link to the dialog in which the organizer chooses the order."""
-        return Link(words[text], f"{payments_page(visitor)}?payment={question.id}", dialog=True)
+        return Link(words[label_key], f"{payments_page(visitor)}?payment={question.id}", dialog=True)
 
     missing_minor = sum(part.due_minor for part in question.suggestion) - question.amount_minor
     if reason == "other_currency":
@@ -103,8 +103,8 @@ def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]
     if reason == "recorded_before":
         return [answer("same", "dismiss"), choose("choose")]
     if reason == "too_little" and missing_minor > 0:
-        ask = words["ask"].format(amount=visitor.fmt.money(missing_minor, question.currency))
-        return [answer("accept", "accept"), Link(ask, "", action="record"), choose("other")]
+        request_rest_label = words["ask"].format(amount=visitor.fmt.money(missing_minor, question.currency))
+        return [answer("accept", "accept"), Link(request_rest_label, "", action="record"), choose("other")]
     return [answer("yes", "record"), choose("other")] if question.suggestion else [choose("choose")]
 
 

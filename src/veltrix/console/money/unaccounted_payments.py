@@ -106,9 +106,14 @@ async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Pro
         query.get("find", payment.email or payment.name or "").strip(),
         [event.id for event in events],
     )
-    titled = [event.id for event in events if payment.title in event.title.values.values()]
+    same_title_ids = [event.id for event in events if payment.title in event.title.values.values()]
     event = next(
-        (event_id for event_id in (query.get("event"), payment.event, *titled, *ids) if event_id in ids), ""
+        (
+            event_id
+            for event_id in (query.get("event"), payment.event, *same_title_ids, *ids)
+            if event_id in ids
+        ),
+        "",
     )
     matches = []
     if event and search_text:

@@ -95,7 +95,7 @@ async def _assign_dialog(
     events = [event] if event else await paid_events(visitor)
     ids = [other.id for other in events]
     preferred_ids = (params.get("event"), question.event and question.event.id, *ids)
-    searched = next((event_id for event_id in preferred_ids if event_id and event_id in ids), "")
+    search_event_id = next((event_id for event_id in preferred_ids if event_id and event_id in ids), "")
     return visitor.page(
         "assign_payment.html",
         problem,
@@ -104,9 +104,9 @@ async def _assign_dialog(
         question=transfer_question(visitor, question),
         currency=question.currency,
         events=[] if event else event_options(visitor, events),
-        fields=params | {"event": searched},
+        fields=params | {"event": search_event_id},
         fault_texts=fault_texts(visitor, problem),
-        candidates=await _candidates(visitor, searched, question, params),
+        candidates=await _candidates(visitor, search_event_id, question, params),
     )
 
 

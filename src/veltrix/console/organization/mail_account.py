@@ -117,6 +117,7 @@ def _form(
         changed=account is not None and problem is not None,
         fields=fields | submitted,
         faults=faults,
+        # The top-level fields that have an error, or a value other than empty or zero.
         used={
             name.partition(".")[0] for name, text in (fields | submitted | faults).items() if text.strip("0")
         },

@@ -77,7 +77,7 @@ class AddPersonPages:
             body["while_closed"] = True
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
-        # Older versions of the business rules do not support arrangements.
+        # Arrangements require a version of the business rules that has the money journal.
         if await self.console.is_upgraded(event.id):
             if _has_price(event, {type_key, *addons, *slot_addons}):
                 arrangement = fields.get("arrangement", Arrangement.PAY_LATER)

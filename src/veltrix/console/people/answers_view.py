@@ -69,11 +69,16 @@ def answers_of(
         (labels.get(key, key), value) for key, value in (order.metadata or {}).items() if key not in without
     ]
     registration = order.registration if isinstance(order, RegistrationView) else order
-    files = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
-    answers = {0: [*_texts(visitor, event, order.answers or {}, consents, 0, files), *metadata]}
+    file_url_prefix = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
+    answers = {
+        0: [
+            *_texts(visitor, event, order.answers or {}, consents, position=0, file_url=file_url_prefix),
+            *metadata,
+        ]
+    }
     for position, ticket in enumerate(registration.seats, 1):
         answers[ticket.number] = _texts(
-            visitor, event, ticket.answers or {}, consents, position, f"{files}{ticket.number}"
+            visitor, event, ticket.answers or {}, consents, position, f"{file_url_prefix}{ticket.number}"
         )
     questions = {question.key: text_of(question.label, visitor) for question in event.form.questions}
     for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
@@ -143,13 +148,15 @@ async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tupl
 
 def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
     """Describe which invoices of an erased person are retained, and until when."""
-    numbers: dict[str, list[str]] = {}
+    numbers_by_deadline: dict[str, list[str]] = {}
     for invoice in invoices:
         if invoice.buyer:
-            numbers.setdefault(invoice.kept_until, []).append(invoice.number)
+            numbers_by_deadline.setdefault(invoice.kept_until, []).append(invoice.number)
     return [
-        visitor.text["person"]["kept_until"].format(numbers=", ".join(kept), day=visitor.fmt.day(until))
-        for until, kept in sorted(numbers.items())
+        visitor.text["person"]["kept_until"].format(
+            numbers=", ".join(invoice_numbers), day=visitor.fmt.day(until)
+        )
+        for until, invoice_numbers in sorted(numbers_by_deadline.items())
     ]
 
 
@@ -161,7 +168,7 @@ def last_valid_day(event: EventOut, visit_pass: CardLeft) -> date:
 
 def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict[str, Any]:
     """Build the request that sets a pass's number of visits and last valid day."""
-    bought = sum(
+    purchased_visits = sum(
         ticket_type.card.visits
         for ticket in order.seats
         for ticket_type in event.categories
@@ -169,5 +176,5 @@ def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict
     )
     visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
     # The API takes the difference from the number of visits bought.
-    body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}
+    body: dict[str, Any] = {"more": visits - purchased_visits if isinstance(visits, int) else visits}
     return body | {"valid_until": typed_instant(until, event.time_zone, end_of_day=True)}

@@ -86,13 +86,13 @@ def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> 
     tickets = [
         ticket for ticket in registration.seats if ticket.status != "cancelled" and not ticket.addon_to
     ]
-    need = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
+    seats_needed = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
     waitlist = event.waitlist
     # With a strict waitlist, nobody may overtake those who wait, even if seats are free.
     must_queue = waitlist and waitlist.mode is WaitlistMode.STRICT and seats.waiting and len(seats.pools) == 1
-    if not must_queue and all(pool.free >= need[pool.key] for pool in seats.pools):
+    if not must_queue and all(pool.free >= seats_needed[pool.key] for pool in seats.pools):
         return "seats"
-    could_fit = all(pool.capacity >= need[pool.key] for pool in seats.pools)
+    could_fit = all(pool.capacity >= seats_needed[pool.key] for pool in seats.pools)
     return "waitlist" if waitlist and could_fit and seats.waiting < waitlist.size else "full"
 
 

@@ -46,11 +46,11 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
             by_scope[question.scope].append(question)
     contact, answers = view.contact or ContactOut("", "", ""), view.answers
     questions = _with_former_choices(by_scope["registration"], answers)
-    parts = [Part("", "", questions, answers, contact.name, email=contact.email)]
+    sections = [Part("", "", questions, answers, contact.name, email=contact.email)]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
         if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
-            pointer, prefix = f"/seats/{len(parts) - 1}", f"{ticket.number}."
+            pointer, prefix = f"/seats/{len(sections) - 1}", f"{ticket.number}."
             ticket_answers = ticket.answers or {}
             type_keys = {
                 other.category
@@ -60,8 +60,8 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
             questions = _with_former_choices(
                 [question for question in by_scope["seat"] if _is_asked(question, type_keys)], ticket_answers
             )
-            parts.append(Part(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
-    return parts
+            sections.append(Part(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
+    return sections
 
 
 def _is_asked(question: QuestionOut, type_keys: Collection[str]) -> bool:
@@ -88,24 +88,24 @@ def new_parts(event: EventOut) -> list[Part]:
     return [Part("", "", by_scope["registration"], {}, ""), Part("1.", "/seats/0", by_scope["seat"], {}, "")]
 
 
-def answers_in(part: Part, fields: Fields, type_keys: Collection[str]) -> dict[str, Any]:
+def answers_in(section: Part, fields: Fields, type_keys: Collection[str]) -> dict[str, Any]:
     """Parse a section's answers to the questions that apply to these ticket types."""
     answers = {
-        question.key: _answer(question, f"{part.prefix}answer.{question.key}", fields)
-        for question in part.questions
+        question.key: _answer(question, f"{section.prefix}answer.{question.key}", fields)
+        for question in section.questions
         if _is_asked(question, type_keys)
     }
     return {key: answer for key, answer in answers.items() if answer is not None}
 
 
-def current_field_values(parts: Sequence[Part]) -> Fields:
+def current_field_values(sections: Sequence[Part]) -> Fields:
     fields: Fields = {}
-    for part in parts:
-        fields[f"{part.prefix}name"] = part.name
-        if part.seat is None:
-            fields["email"] = part.email
-        for question in part.questions:
-            name, answer = f"{part.prefix}answer.{question.key}", part.given.get(question.key)
+    for section in sections:
+        fields[f"{section.prefix}name"] = section.name
+        if section.seat is None:
+            fields["email"] = section.email
+        for question in section.questions:
+            name, answer = f"{section.prefix}answer.{question.key}", section.given.get(question.key)
             if question.kind == "multiple":
                 fields[name] = ""
                 fields |= {f"{name}.{choice}": "1" for choice in answer or ()}
@@ -116,23 +116,23 @@ def current_field_values(parts: Sequence[Part]) -> Fields:
     return fields
 
 
-def with_unticked_choices(parts: Sequence[Part], fields: Fields) -> Fields:
+def with_unticked_choices(sections: Sequence[Part], fields: Fields) -> Fields:
     """Add empty fields for unticked choices, which browsers do not submit."""
     names = (
-        f"{part.prefix}answer.{question.key}.{choice}"
-        for part in parts
-        for question in part.questions
-        if question.kind == "multiple" and f"{part.prefix}answer.{question.key}" in fields
+        f"{section.prefix}answer.{question.key}.{choice}"
+        for section in sections
+        for question in section.questions
+        if question.kind == "multiple" and f"{section.prefix}answer.{question.key}" in fields
         for choice in question.choices
     )
     return dict.fromkeys(names, "") | fields
 
 
-def changes(parts: Sequence[Part], fields: Fields) -> dict[str, Any]:
+def changes(sections: Sequence[Part], fields: Fields) -> dict[str, Any]:
     """Return the request body for the changed fields; empty if nothing changed."""
-    before = current_field_values(parts)
+    before = current_field_values(sections)
     fields = {name: text.replace("\r\n", "\n").strip() for name, text in fields.items()}
-    bodies = [_changes(part, before, fields) for part in parts]
+    bodies = [_changes(section, before, fields) for section in sections]
     if not any(bodies):
         return {}
     contact, *tickets = bodies
@@ -140,23 +140,23 @@ def changes(parts: Sequence[Part], fields: Fields) -> dict[str, Any]:
     if changed := {name: contact[name] for name in ("name", "email") if name in contact}:
         patch["contact"] = changed
     patch["seats"] = [
-        {"number": part.seat.number, "answers": body.get("answers", {})}
+        {"number": section.seat.number, "answers": body.get("answers", {})}
         | ({"attendee": {"name": body["name"]} if body["name"] else None} if "name" in body else {})
-        for part, body in zip(parts[1:], tickets, strict=True)
-        if part.seat is not None
+        for section, body in zip(sections[1:], tickets, strict=True)
+        if section.seat is not None
     ]
     return patch
 
 
-def _changes(part: Part, before: Fields, fields: Fields) -> dict[str, Any]:
+def _changes(section: Part, before: Fields, fields: Fields) -> dict[str, Any]:
     changed: dict[str, Any] = {}
-    name = fields.get(f"{part.prefix}name", part.name)
-    if name != part.name:
+    name = fields.get(f"{section.prefix}name", section.name)
+    if name != section.name:
         changed["name"] = name
-    if part.seat is None and fields.get("email", part.email) != part.email:
+    if section.seat is None and fields.get("email", section.email) != section.email:
         changed["email"] = fields["email"]
-    for question in part.questions:
-        field = f"{part.prefix}answer.{question.key}"
+    for question in section.questions:
+        field = f"{section.prefix}answer.{question.key}"
         names = [field, *(f"{field}.{choice}" for choice in question.choices)]
         if field in fields and any(
             fields.get(input_name, "") != before.get(input_name, "") for input_name in names

@@ -46,6 +46,7 @@ class InvitationsView:
 
     @property
     def total(self) -> int:
+        """The number of invitations: accepted, declined and unanswered (`none`)."""
         return self.counts.yes + self.counts.no + self.counts.none
 
     @staticmethod
@@ -169,7 +170,7 @@ class InvitationPages:
             await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
             return visitor.redirect(page_path, "erased")
         if not confirmed(fields):
-            people = (await read_invited(visitor, event, 1)).counts.to_remind
+            people = (await read_invited(visitor, event, limit=1)).counts.to_remind
             note = await mail_forecast(visitor, event.time_zone, people)
             return ask_confirmation(
                 visitor, event, fields | {"key": visitor.new_key()}, "remind_invited", people, note=note
@@ -197,15 +198,15 @@ def _body(fields: Fields) -> dict[str, object]:
 async def _form(
     visitor: Visitor, event: EventOut, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
-    earlier = (await visitor.api.read(EarlierReach, f"/v1/events/{event.id}/earlier-people")).events
+    past_events = (await visitor.api.read(EarlierReach, f"/v1/events/{event.id}/earlier-people")).events
     faults = visitor.faults(problem)
-    tickets = min(event.seats_per_registration, event.seats_per_person or event.seats_per_registration)
+    max_tickets = min(event.seats_per_registration, event.seats_per_person or event.seats_per_registration)
     return visitor.page(
         "invite_people.html",
         problem,
         event=event,
-        earlier=earlier,
-        companions_most=tickets - 1,
+        earlier=past_events,
+        companions_most=max_tickets - 1,
         message_most=limits.INVITATION_MESSAGE_MAX_CHARS,
         locales=[
             (tag, name)

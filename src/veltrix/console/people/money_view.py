@@ -86,13 +86,13 @@ def refundable_minor(order: Order, online: PaymentShown) -> int:
     payment = order.payment
     if payment is None or online.state != "paid":
         return 0
-    held_minor = sum(money.amount_minor for money in payment.money or () if money.reference == online.id)
-    waiting_minor = sum(
+    net_paid_minor = sum(money.amount_minor for money in payment.money or () if money.reference == online.id)
+    pending_refund_minor = sum(
         refund.amount_minor
         for refund in online.refunds
         if refund.awaits_balance and refund.registration == order.registration.id
     )
-    return held_minor - min(waiting_minor, payment.sending_minor or 0)
+    return net_paid_minor - min(pending_refund_minor, payment.sending_minor or 0)
 
 
 def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> DocumentsView:
@@ -107,14 +107,14 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
             badge = Badge(words["cancels"].format(number=document.about), "plain")
         elif (document.number, document.total_minor) in voided:
             badge = Badge(words["void"], "plain")
-        is_former = document.order != invoices.order and document is latest[document.order]
-        rows.append(DocumentRow(document, badge, is_former and not document.cancels))
-    current, write = latest.get(invoices.order), None
+        is_last_of_previous_holder = document.order != invoices.order and document is latest[document.order]
+        rows.append(DocumentRow(document, badge, is_last_of_previous_holder and not document.cancels))
+    current, issue_action = latest.get(invoices.order), None
     # No document is issued for an erased contact, a free order, or an order in test mode (`practice`).
     if order.view.contact and invoices.total_minor and not order.registration.practice:
         label = "write" if current is None else "add_address" if current.lacks_address else "again"
-        write = Action(words[label], f"{order.path}/invoices", icon="document")
-    return DocumentsView(words, rows, current, write)
+        issue_action = Action(words[label], f"{order.path}/invoices", icon="document")
+    return DocumentsView(words, rows, current, issue_action)
 
 
 def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[MoneyLine]:

@@ -83,7 +83,7 @@ class Order:
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
     def seat_label(self, ticket: SeatOut) -> str:
-        """Return the ticket's title, followed by the attendee's name if there is one."""
+        """Return a label for a ticket: its title, followed by the attendee's name if there is one."""
         title = self.title_of(ticket)
         return f"{title} · {ticket.attendee.name}" if ticket.attendee else title
 

@@ -26,16 +26,16 @@ async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Field
     otherwise empty. For "dates", `amount` is set to the whole payment. The confirmation form carries both
     fields, so that resubmitting it repeats the same request.
     """
-    balance, payment = order.payment, fields.get("mistake", "")
+    balance, payment_id = order.payment, fields.get("mistake", "")
     if balance is None:
         return fields | {"route": ""}
-    if _is_newest_cash(balance, payment):
+    if _is_newest_cash(balance, payment_id):
         return fields | {"route": _AT_DOOR}
-    whole_minor = (await reversal_amounts(visitor, balance, order.booking)).get(payment, 0)
-    if whole_minor <= _share_minor(balance, payment):
+    total_minor = (await reversal_amounts(visitor, balance, order.booking)).get(payment_id, 0)
+    if total_minor <= _share_minor(balance, payment_id):
         return fields | {"route": ""}
-    whole = format_amount_input(whole_minor, balance.currency, visitor.language)
-    return fields | {"route": _ALL_DATES, "amount": whole}
+    total_text = format_amount_input(total_minor, balance.currency, visitor.language)
+    return fields | {"route": _ALL_DATES, "amount": total_text}
 
 
 async def reversal_amounts(
@@ -47,9 +47,9 @@ async def reversal_amounts(
     views = [await visitor.api.read(RegistrationView, path) for path in sorted(paths - {api_path(visitor)})]
     others = [view.registration.payment for view in views if view.registration.payment]
     return {
-        payment: _share_minor(balance, payment)
-        + sum(_share_minor(other, payment) for other in others if not _is_newest_cash(balance, payment))
-        for payment in payments
+        payment_id: _share_minor(balance, payment_id)
+        + sum(_share_minor(other, payment_id) for other in others if not _is_newest_cash(balance, payment_id))
+        for payment_id in payments
     }
 
 
@@ -69,9 +69,9 @@ async def reverse_payment(visitor: Visitor, order: Order, fields: Fields) -> Non
     await visitor.api.post(f"{path}/payments", body, key=key)
 
 
-def _share_minor(balance: BalanceOut, payment: str) -> int:
-    return sum(money.amount_minor for money in balance.money or () if money.id == payment)
+def _share_minor(balance: BalanceOut, payment_id: str) -> int:
+    return sum(money.amount_minor for money in balance.money or () if money.id == payment_id)
 
 
-def _is_newest_cash(balance: BalanceOut, payment: str) -> bool:
-    return any(money.source == "at_door" and money.id == payment for money in (balance.money or [])[-1:])
+def _is_newest_cash(balance: BalanceOut, payment_id: str) -> bool:
+    return any(money.source == "at_door" and money.id == payment_id for money in (balance.money or [])[-1:])

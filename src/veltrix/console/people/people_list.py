@@ -135,21 +135,27 @@ def shortcuts_of(
     extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     tickets = [total for total in totals.tickets if total.category not in extras]
     payments = totals.payments.registrations if totals.payments else {}
-    sold = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
+    best_sellers = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
     uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
-    ended = (*_ENDED, "declined") if uses_guest_list else _ENDED
-    waiting = sum(total.waiting for total in tickets)
-    entered = entered_tickets(event, totals)
-    going = (
+    ended_statuses = (*_ENDED, "declined") if uses_guest_list else _ENDED
+    waitlisted_count = sum(total.waiting for total in tickets)
+    draw_ticket_count = entered_tickets(event, totals)
+    attending_shortcut = (
         words["going"],
         sum(total.taken for total in tickets),
-        {"status": "confirmed,held"} if waiting or entered else everybody(event),
+        {"status": "confirmed,held"} if waitlisted_count or draw_ticket_count else everybody(event),
     )
-    offered: list[tuple[str, int, Fields]] = [
-        going if uses_guest_list else (words["everybody"], going[1] + waiting + entered, everybody(event)),
+    shortcuts: list[tuple[str, int, Fields]] = [
+        attending_shortcut
+        if uses_guest_list
+        else (
+            words["everybody"],
+            attending_shortcut[1] + waitlisted_count + draw_ticket_count,
+            everybody(event),
+        ),
         (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
-        (words["waitlist"], waiting, {"status": "waitlisted"}),
+        (words["waitlist"], waitlisted_count, {"status": "waitlisted"}),
         (visitor.text["draw"]["entries"], totals.registrations.get("entered", 0), {"status": "entered"}),
         (statuses["unverified"], totals.registrations.get("unverified", 0), {"status": "unverified"}),
         (words["returned"], totals.returned_mails, {"mail": "returned"}),
@@ -157,19 +163,19 @@ def shortcuts_of(
         (words["suspicious"], totals.suspicious_orders, {"suspicious": "true"}),
         *(
             (titles[total.category], total.taken, {"status": "confirmed,held", "category": total.category})
-            for total in sold[:_TICKETS_SHOWN]
+            for total in best_sellers[:_TICKETS_SHOWN]
         ),
         (
             words["not_going" if uses_guest_list else "ended"],
-            sum(totals.registrations.get(name, 0) for name in ended),
-            {"status": ",".join(ended)},
+            sum(totals.registrations.get(name, 0) for name in ended_statuses),
+            {"status": ",".join(ended_statuses)},
         ),
     ]
     base = f"/console/events/{event.id}"
     if selection is None or has_guest_list(event, totals):
         yield Link(words["guests"], f"{base}/guests", current=selection is None)
     path = f"{base}/people" if selection is None else ""
-    for label, count, query in offered:
+    for label, count, query in shortcuts:
         if count or query == everybody(event):
             is_current = _with_extra(event, query) == selection
             yield Link(

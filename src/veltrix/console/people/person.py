@@ -171,8 +171,8 @@ async def _confirmation(
     """Return the confirmation page for an action, or None if it needs no confirmation."""
     contact, action, payment = order.view.contact, fields["action"], order.payment
     amount = _amount(visitor, order, fields)
-    name = _confirmation_name(order, fields, amount)
-    if contact is None or name is None:
+    confirmation_name = _confirmation_name(order, fields, amount)
+    if contact is None or confirmation_name is None:
         return None
     minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, amount) if payment else 0
     money = visitor.fmt.money(abs(minor), payment.currency) if payment and isinstance(minor, int) else ""
@@ -180,12 +180,13 @@ async def _confirmation(
     # A refund of more than is owed needs further choices, such as the ticket that it applies to.
     if payment and order.is_active and isinstance(amount, int) and abs(amount) > (payment.refund_minor or 0):
         if order.can_change:
-            choice = "cost_less" if action == "paid" else ""  # or else the amount is due again
+            # The checkbox `cost_less` lowers the order's price by the refund;
+            choice = "cost_less" if action == "paid" else ""  # without it, the refund becomes due again
             if action in ("paid", "give_back") and abs(amount) < payment.paid_minor:
                 tickets = await _refundable_tickets(visitor, order)
-        elif name in ("refund", "give_back") and abs(amount) < payment.paid_minor:
-            name += "_part"  # the event is cancelled, so the rest becomes a fee
-    if name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
+        elif confirmation_name in ("refund", "give_back") and abs(amount) < payment.paid_minor:
+            confirmation_name += "_part"  # the event is cancelled, so the rest becomes a fee
+    if confirmation_name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
         note = visitor.text["asks"]["disputed_text"]
     if action == "erase":
         if contact.email:
@@ -193,10 +194,10 @@ async def _confirmation(
         else:
             owed_minor = unsent_refund_minor(payment) if payment else 0
             money = visitor.fmt.money(owed_minor, payment.currency) if payment and owed_minor else ""
-        name = "erase_owed" if money else name
+        confirmation_name = "erase_owed" if money else confirmation_name
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
-    if name == "cancel_ticket" and (
+    if confirmation_name == "cancel_ticket" and (
         companions := sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
     ):
         note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
@@ -204,16 +205,25 @@ async def _confirmation(
         note = await _change_of_money(visitor, order, fields, queries)
     if action in ("cancel", "erase") and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
-    guests = {
+    guest_emails = {
         ticket.attendee.email
         for ticket in order.registration.seats
         if ticket.attendee
         and ticket.status != "cancelled"
         and fields.get("seat", "") in ("", str(ticket.number), str(ticket.part_of))
     }
-    people = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (contact.email, *guests)))))
+    recipient_count = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (contact.email, *guest_emails)))))
     return ask_confirmation(
-        visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=tickets
+        visitor,
+        order.event,
+        fields,
+        confirmation_name,
+        recipient_count,
+        contact.name,
+        money,
+        choice,
+        note=note,
+        seats=tickets,
     )
 
 
@@ -277,11 +287,11 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
         if body := changes(parts, merge_edits(_edited(parts, fields), current_field_values(parts))):
             await visitor.api.patch(base, body, key=key)
     elif action == "address":
-        former, email = fields.get("order", ""), fields.get("address", "")
-        if not email.strip() or email.strip() != holder_address(order, former):
+        former_order, email = fields.get("order", ""), fields.get("address", "")
+        if not email.strip() or email.strip() != holder_address(order, former_order):
             change = (
-                {"former_holder": {"email": email, "order": former}}
-                if former
+                {"former_holder": {"email": email, "order": former_order}}
+                if former_order
                 else {"contact": {"email": email}}
             )
             await visitor.api.patch(base, change, key=key)
@@ -354,13 +364,13 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
     booking, localized = order.booking, {}
     for language in written_languages(visitor.offered_languages, order.event.languages):
         words = texts(language, "console")["payment_reminder"]
-        missing = Formatter(regional(language, visitor.call.branding.region), visitor.fmt.now_ms).money(
+        amount_due = Formatter(regional(language, visitor.call.branding.region), visitor.fmt.now_ms).money(
             booking.due_minor, booking.currency
         )
         text = words["text_together" if len(booking.dates) > 1 else "text"]
         localized[language] = {
             "subject": as_message_template(words["subject"]),
-            "text": as_message_template(text, amount=missing),
+            "text": as_message_template(text, amount=amount_due),
         }
     message = {"to": {"registrations": order.registration.id}, "texts": localized, "guests": False}
     await visitor.api.post(

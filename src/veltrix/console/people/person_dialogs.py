@@ -187,17 +187,23 @@ def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> 
     owed_minor = unsent_refund_minor(payment) if payment else 0
     if action == "give_back":
         online = [online for online in order.online if online.id == fields.get("payment")]
-        left_minor = sum(refundable_minor(order, chosen) for chosen in online)
-        minor = min(owed_minor, left_minor) or left_minor
+        remaining_minor = sum(refundable_minor(order, chosen) for chosen in online)
+        suggested_minor = min(owed_minor, remaining_minor) or remaining_minor
     elif fields.get("refund"):
-        minor = owed_minor
+        suggested_minor = owed_minor
     else:
-        minor = order.booking.due_minor if action == "paid_all" or not payment else payment.due_minor
+        suggested_minor = (
+            order.booking.due_minor if action == "paid_all" or not payment else payment.due_minor
+        )
     initial = {
-        "amount": format_amount_input(minor, currency, visitor.language) if minor > 0 else "",
+        "amount": format_amount_input(suggested_minor, currency, visitor.language)
+        if suggested_minor > 0
+        else "",
         "source": "at_door" if payment and payment.method == "at_door" else "transfer",
     }
     payments = (payment.money or ()) if payment else ()
     # `of_giver` marks a payment by a previous holder, who has since transferred the ticket.
-    was_passed_on = any(money.of_giver for money in payments if money.reference == fields.get("payment"))
-    return initial, {"currency": currency, "was_passed_on": was_passed_on}
+    is_from_previous_holder = any(
+        money.of_giver for money in payments if money.reference == fields.get("payment")
+    )
+    return initial, {"currency": currency, "was_passed_on": is_from_previous_holder}

@@ -67,11 +67,15 @@ class PersonRows:
         for ticket in tickets:
             holders.setdefault(_holder(ticket, buyer), []).append(ticket)
         shown = {
-            holder: held for holder, held in holders.items() if self._is_selected(order, held)
+            holder: holder_tickets
+            for holder, holder_tickets in holders.items()
+            if self._is_selected(order, holder_tickets)
         } or holders
         if "q" in selection:
             shown = {
-                holder: held for holder, held in shown.items() if _is_named(holder, selection["q"])
+                holder: holder_tickets
+                for holder, holder_tickets in shown.items()
+                if _is_named(holder, selection["q"])
             } or shown
         elif order.status not in ACTIVE or _ORDER_FILTERS & selection.keys():
             shown = {buyer: tickets}
@@ -81,14 +85,16 @@ class PersonRows:
                 holder.name,
                 holder.email,
                 "" if holder.is_buyer else buyer.name,
-                self._tickets(held),
-                sum(not (ticket.addon_to or ticket.donation) for ticket in held),
-                self._badges(order, held, with_amounts=holder.is_buyer or len(held) == len(tickets)),
-                self._amount(order, held, is_whole=len(held) == len(tickets)),
+                self._tickets(holder_tickets),
+                sum(not (ticket.addon_to or ticket.donation) for ticket in holder_tickets),
+                self._badges(
+                    order, holder_tickets, with_amounts=holder.is_buyer or len(holder_tickets) == len(tickets)
+                ),
+                self._amount(order, holder_tickets, is_whole=len(holder_tickets) == len(tickets)),
                 order.tags or (),
                 len(holders) > 1,
             )
-            for holder, held in shown.items()
+            for holder, holder_tickets in shown.items()
         ]
 
     def _is_selected(self, order: RegistrationOut, tickets: Sequence[SeatOut]) -> bool:
@@ -96,22 +102,22 @@ class PersonRows:
         type_keys = {selection[name] for name in ("category", "addon") if name in selection}
         checked_in = str(any(ticket.checked_in_at for ticket in tickets)).lower()
         question, _, answer = selection.get("answer", "").partition(":")
-        is_of_order = not question or question in (order.answers or {})
+        skips_answer_check = not question or question in (order.answers or {})
         return (
             type_keys <= {ticket.category for ticket in tickets}
             and selection.get("checked_in", checked_in) == checked_in
             and (
-                is_of_order
+                skips_answer_check
                 or any(_has_answer(ticket, question, answer) for ticket in tickets if not ticket.addon_to)
             )
         )
 
-    def _tickets(self, held: Sequence[SeatOut]) -> str:
+    def _tickets(self, holder_tickets: Sequence[SeatOut]) -> str:
         # Count a group ticket once: `part_of` links its members to the group's main ticket.
-        type_keys = {ticket.part_of or ticket.number: ticket.category for ticket in held}
+        type_keys = {ticket.part_of or ticket.number: ticket.category for ticket in holder_tickets}
         counts = Counter(self._titles.get(key, key) for key in type_keys.values())
         parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
-        if seat_keys := [ticket.spot for ticket in held if ticket.spot]:
+        if seat_keys := [ticket.spot for ticket in holder_tickets if ticket.spot]:
             parts.append(reserved_seats_label(seat_keys, self._visitor.language))
         return " · ".join(parts)
 
@@ -164,14 +170,14 @@ def status_badge(visitor: Visitor, status: str) -> Badge:
 
 
 def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]) -> Badge:
-    name, minor = "due", payment.due_minor
-    if minor < 0:
+    text_key, amount_minor = "due", payment.due_minor
+    if amount_minor < 0:
         undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
         unsent_minor = unsent_refund_minor(payment)
-        name = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
-        minor = undecided_minor or unsent_minor or -minor
-    label = words[name].format(amount=visitor.fmt.money(minor, payment.currency))
-    return Badge(label, "plain" if name == "sending" else "warn")
+        text_key = "undecided" if undecided_minor else "give_back" if unsent_minor else "sending"
+        amount_minor = undecided_minor or unsent_minor or -amount_minor
+    label = words[text_key].format(amount=visitor.fmt.money(amount_minor, payment.currency))
+    return Badge(label, "plain" if text_key == "sending" else "warn")
 
 
 def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:

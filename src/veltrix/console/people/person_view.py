@@ -180,21 +180,21 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
         parts.append(f"{entry.iban} ({words['paid_from'].format(accounts=', '.join(entry.paid_from or ()))})")
     if entry.amount_minor and entry.currency:
         parts.append(visitor.fmt.money(entry.amount_minor, entry.currency))
-    by = words["by_organizer"] if entry.by == "organizer" else ""
+    actor = words["by_organizer"] if entry.by == "organizer" else ""
     # Show the actor's name, unless it is only the id of an API key, a member or a series.
-    if by and entry.name and not entry.name.startswith(("key_", "mem_", "srs_")):
-        by = entry.name
+    if actor and entry.name and not entry.name.startswith(("key_", "mem_", "srs_")):
+        actor = entry.name
     note = " · ".join(filter(None, (entry.note or "", *(entry.tags or ()))))
     return HistoryRow(
-        entry.time, f"{colon} ".join(parts), words["by_system"] if entry.by == "system" else by, note
+        entry.time, f"{colon} ".join(parts), words["by_system"] if entry.by == "system" else actor, note
     )
 
 
 def _what_happened(visitor: Visitor, invoices: InvoiceList, entry: HistoryEntry) -> str:
     text = visitor.text
-    are_receipts = {document.receipt for document in invoices.items if document.buyer}
-    if entry.operation == "writeInvoice" and len(are_receipts) == 1:
-        return str(text["receipts" if True in are_receipts else "invoices"]["written"])
+    receipt_flags = {document.receipt for document in invoices.items if document.buyer}
+    if entry.operation == "writeInvoice" and len(receipt_flags) == 1:
+        return str(text["receipts" if True in receipt_flags else "invoices"]["written"])
     if entry.kind == "request":
         return str(text["changes"].get(entry.operation, entry.operation))
     return str(text["happened"].get(entry.reason or entry.kind, entry.kind))

@@ -44,7 +44,7 @@ def selection_of(visitor: Visitor) -> Fields:
 async def search(visitor: Visitor, selection: Fields, limit: int, cursor: str = "") -> RegistrationPage:
     """The selected orders, newest first and with their total. Raises `Problem`."""
     path = f"/v1/events/{visitor.event_id}/registrations"
-    query = {"q": " ", **selection}  # only a search has a total
+    query = {"q": " ", **selection}  # the API returns a total only for searches, so send a blank one
     return await visitor.api.read(RegistrationPage, path, **query, limit=limit, cursor=cursor)
 
 
@@ -54,13 +54,13 @@ async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> d
     If there are too many slots, only the slots of the item that `chosen` refers to are listed.
     """
     rows, options, fmt, zone = await read_slot_rows(visitor, event), {}, visitor.fmt, event.time_zone
-    is_short = sum(len(row.slots) for row in rows.values()) <= limits.SLOT_FILTER_TIMES_MAX
+    has_few_slots = sum(len(row.slots) for row in rows.values()) <= limits.SLOT_FILTER_TIMES_MAX
     for key, (item, _, slots) in rows.items():
         title = text_of(item.title, visitor)
         if event.days:
             title += f", {fmt.day(slots[0].start_time, zone, short=True)}"
         options[key] = f"{title}, {fmt.hours(slots[0].start_time, slots[-1].end_time, zone)}"
-        if key == row_key_of(chosen) or (is_short and len(slots) > 1):
+        if key == row_key_of(chosen) or (has_few_slots and len(slots) > 1):
             options |= {slot.key: f"{title}, {fmt.time(slot.start_time, zone)}" for slot in slots}
     return options
 
@@ -76,7 +76,7 @@ async def filter_fields(
         if ticket_type.addon_to is not None
     }
     tickets = {key: title for key, title in titles.items() if key not in extras}
-    offered = {
+    options_by_filter = {
         "status": {
             status: label
             for status, label in text["person_status"].items()
@@ -91,12 +91,12 @@ async def filter_fields(
         "tag": {tag: tag for tag in sorted(tags, key=str.casefold)},
         "answer": dict(_answers(visitor, event)),
     }
-    for name, options in offered.items():
+    for name, options in options_by_filter.items():
         if value := chosen.get(name):
             options.setdefault(value, _describe_value(visitor, event, titles, name, value))
     return [
         FilterField(name, words["by"][name], [("", words["all"]), *options.items()])
-        for name, options in offered.items()
+        for name, options in options_by_filter.items()
         if options
     ]
 

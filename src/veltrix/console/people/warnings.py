@@ -48,17 +48,21 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     pending = {"registrations": order.registration.id, "pending": "refund_elsewhere"}
     if (
         any(ticket.arrangement for ticket in order.registration.seats)
-        and (await search(visitor, pending, 1)).total
+        and (await search(visitor, pending, limit=1)).total
     ):
-        mark = Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})
+        mark_refunded = Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})
         alerts.append(
-            Alert(visitor.text["people"]["pending"]["refund_elsewhere"], words["paid_elsewhere_text"], [mark])
+            Alert(
+                visitor.text["people"]["pending"]["refund_elsewhere"],
+                words["paid_elsewhere_text"],
+                [mark_refunded],
+            )
         )
     if not order.is_active:
         return alerts
     own_id = order.registration.id
     # Check whether a mail to the contact has bounced.
-    if (await search(visitor, {"registrations": own_id, "mail": "returned"}, 1)).total:
+    if (await search(visitor, {"registrations": own_id, "mail": "returned"}, limit=1)).total:
         correct = [Action(words["correct"], order.dialog("edit"))] if order.can_change else []
         unblock = Action(
             words["works"], f"/console/suppressions?{urlencode({'find': contact.email})}", dialog=False
@@ -68,16 +72,24 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     if not contact.email:
         return alerts
     matches = await search(visitor, {"q": contact.email, **everybody(order.event)}, _DUPLICATES_SEARCHED)
-    others = [
+    duplicate_ids = [
         other.id
         for other in matches.items
         if other.id != own_id and other.contact and other.contact.email.lower() == contact.email.lower()
     ]
-    if others:
-        people = f"/console/events/{order.event.id}/people"
-        href = f"{people}/{others[0]}" if len(others) == 1 else f"{people}?{urlencode({'q': contact.email})}"
+    if duplicate_ids:
+        people_path = f"/console/events/{order.event.id}/people"
+        href = (
+            f"{people_path}/{duplicate_ids[0]}"
+            if len(duplicate_ids) == 1
+            else f"{people_path}?{urlencode({'q': contact.email})}"
+        )
         alerts.append(
-            Alert(words["twice"], "", [Action(words["look"].format(count=len(others)), href, dialog=False)])
+            Alert(
+                words["twice"],
+                "",
+                [Action(words["look"].format(count=len(duplicate_ids)), href, dialog=False)],
+            )
         )
     return alerts
 
@@ -88,10 +100,12 @@ async def _application(visitor: Visitor, order: Order) -> Alert:
     approve = Action(
         words["approve" if outlook == "seats" else "approve_waitlist"], post={"action": "approve"}
     )
-    actions, left = [] if outlook == "full" else [approve], seats_left(visitor, order.event, seats)
+    actions, free_seats_text = [] if outlook == "full" else [approve], seats_left(visitor, order.event, seats)
     if order.registration.status == "declined":
-        return Alert(words["still_approvable"], left, actions, "plain")
-    return Alert(words["waits"], left, [*actions, Action(words["decline"], order.dialog("decline"))])
+        return Alert(words["still_approvable"], free_seats_text, actions, "plain")
+    return Alert(
+        words["waits"], free_seats_text, [*actions, Action(words["decline"], order.dialog("decline"))]
+    )
 
 
 class _MoneyAlerts:
@@ -106,15 +120,15 @@ class _MoneyAlerts:
         for_booking = None if self._failed_refunds(self._order.online) else self._booking_refund()
         yield from filter(None, (due, for_booking or self._refund_due()))
 
-    def _format_text(self, name: str, minor: int) -> str:
-        return str(self._words[name].format(amount=self._money(minor)))
+    def _format_text(self, name: str, amount_minor: int) -> str:
+        return str(self._words[name].format(amount=self._money(amount_minor)))
 
-    def _money(self, minor: int) -> str:
-        return self._visitor.fmt.money(minor, self._payment.currency)
+    def _money(self, amount_minor: int) -> str:
+        return self._visitor.fmt.money(amount_minor, self._payment.currency)
 
-    def _post_action(self, label: str, action: str, minor: int, **fields: str) -> Action:
+    def _post_action(self, label: str, action: str, amount_minor: int, **fields: str) -> Action:
         """Return a button that posts `action` with an amount in minor currency units."""
-        amount = format_amount_input(minor, self._payment.currency, self._visitor.language)
+        amount = format_amount_input(amount_minor, self._payment.currency, self._visitor.language)
         return Action(self._words[label], post={"action": action, "amount": amount, **fields})
 
     def _reminder(self) -> list[Action]:
@@ -223,13 +237,15 @@ class _MoneyAlerts:
         if is_automatic:
             text = words["online_text" if retainable_minor else "online_soon"]
             return Alert(title, " ".join((text, *notes)), decisions)
-        to_file = self._to_refund_file() if retainable_minor < refund_minor else []
+        refund_file_links = self._to_refund_file() if retainable_minor < refund_minor else []
         if self._failed_refunds([online for online in self._order.online if online.is_contested]):
             text = " ".join((words["disputed_text"], *notes))
-            return Alert(self._format_text("disputed", refund_minor), text, [*decisions, *to_file], "bad")
-        record = self._post_action("given_back", "paid", refund_minor, refund="1")
+            return Alert(
+                self._format_text("disputed", refund_minor), text, [*decisions, *refund_file_links], "bad"
+            )
+        record_refund = self._post_action("given_back", "paid", refund_minor, refund="1")
         sentences = notes if retainable_minor else [words["give_back_text"], *notes]
-        return Alert(title, " ".join(sentences), [*decisions, record, *to_file])
+        return Alert(title, " ".join(sentences), [*decisions, record_refund, *refund_file_links])
 
     def _previous_holders(self) -> Iterator[str]:
         """Describe the refunds owed to people who paid and then transferred their ticket.
@@ -249,12 +265,12 @@ class _MoneyAlerts:
                 payer = money.paid_by or payers.get(money.id or "")
                 amounts[(payer.name, payer.email) if payer else (None, None)] += money.give_back_minor or 0
         # Unary plus drops the payers who are owed nothing.
-        for (name, email), minor in (+amounts).items():
+        for (name, email), amount_minor in (+amounts).items():
             text = self._words["previous_holder" if email else "previous_holder_unknown"]
-            yield text.format(amount=self._money(minor), name=name, email=email)
+            yield text.format(amount=self._money(amount_minor), name=name, email=email)
 
     def _to_refund_file(self) -> list[Action]:
-        """The link to the refund files, if the order was placed or paid by bank transfer."""
+        """Return a link to the page of bank refunds, if the order uses bank transfer and is in euros."""
         payment = self._payment
         methods = {payment.method, *(money.source for money in payment.money or ())}
         if "transfer" not in methods or payment.currency != _SEPA_CURRENCY:

@@ -56,58 +56,60 @@ class SeriesOptionPages:
 
     @console_page("GET", "/series/{series}/options/{option}", "seriesOption", Scope.WRITE)
     async def edit(self, visitor: Visitor) -> HttpResponse:
-        whole = await visitor.enter_series()
-        return await _dialog(visitor, whole, visitor.call.params["option"], _fields_of(whole.series))
+        whole_series = await visitor.enter_series()
+        return await _dialog(
+            visitor, whole_series, visitor.call.params["option"], _fields_of(whole_series.series)
+        )
 
     @console_form("/series/{series}/options/{option}", "saveSeriesOption", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        whole = await visitor.enter_series()
-        with on_problem(_dialog, visitor, whole, visitor.call.params["option"], fields):
-            await visitor.api.patch(whole.api_path, options_body(fields))
-        return visitor.redirect(whole.path, "saved")
+        whole_series = await visitor.enter_series()
+        with on_problem(_dialog, visitor, whole_series, visitor.call.params["option"], fields):
+            await visitor.api.patch(whole_series.api_path, options_body(fields))
+        return visitor.redirect(whole_series.path, "saved")
 
     @console_form("/series/{series}", "seriesAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Dissolve the series into independent events, or put a multi-visit pass on sale."""
-        whole = await visitor.enter_series()
+        whole_series = await visitor.enter_series()
         if fields.get("action") == "dissolve":
-            await visitor.api.delete(whole.api_path)
+            await visitor.api.delete(whole_series.api_path)
             return visitor.redirect("/console", "series_dissolved")
         if fields.get("action") != "card":
             raise Problem("not_found")
         offer = {name: parse_count(fields.get(name, "")) for name in ("visits", "months")}
         body = offer | {"price": price_of(fields, "price"), "ticket": fields.get("ticket") or None}
-        with on_problem(_dialog, visitor, whole, "passes", fields):
-            path = f"{whole.api_path}/cards"
+        with on_problem(_dialog, visitor, whole_series, "passes", fields):
+            path = f"{whole_series.api_path}/cards"
             sale = await visitor.api.call(CardSaleOut, "POST", path, body, key=fields.get("key", ""))
-        return visitor.redirect(whole.path, "card_offered" if sale.open else "card_saved")
+        return visitor.redirect(whole_series.path, "card_offered" if sale.open else "card_saved")
 
     @console_page("GET", "/series/{series}/share", "shareSeries", Scope.READ)
     async def share(self, visitor: Visitor) -> HttpResponse:
-        whole = await visitor.enter_series()
-        return self._share(visitor, whole, {"slug": whole.series.slug or ""})
+        whole_series = await visitor.enter_series()
+        return self._share(visitor, whole_series, {"slug": whole_series.series.slug or ""})
 
     @console_form("/series/{series}/share", "saveSeriesAddress", Scope.WRITE)
     async def save_address(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        whole = await visitor.enter_series()
-        with on_problem(self._share, visitor, whole, fields):
+        whole_series = await visitor.enter_series()
+        with on_problem(self._share, visitor, whole_series, fields):
             await visitor.api.patch(
-                whole.api_path, {"slug": "-".join(fields.get("slug", "").lower().split())}
+                whole_series.api_path, {"slug": "-".join(fields.get("slug", "").lower().split())}
             )
-        return visitor.redirect(whole.path, "saved")
+        return visitor.redirect(whole_series.path, "saved")
 
     def _share(
-        self, visitor: Visitor, whole: WholeSeries, fields: Fields, problem: Problem | None = None
+        self, visitor: Visitor, whole_series: WholeSeries, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
-        series = whole.series
+        series = whole_series.series
         path = series_path(visitor.member.organizer, series.id, series.slug or "")
         url = self.console.settings.current.base_url + path
         return visitor.page(
             "series_share.html",
             problem,
-            back=whole.path,
+            back=whole_series.path,
             url=url,
-            model=whole.model,
+            model=whole_series.model,
             code=Markup(qr_code(url).svg()),  # noqa: S704 - contains no user input
             fields=fields,
             faults=_faults(visitor, problem),
@@ -125,38 +127,42 @@ def options_body(fields: Fields) -> dict[str, Any]:
     return body
 
 
-async def settings_of(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -> list[Setting]:
+async def settings_of(visitor: Visitor, whole_series: WholeSeries, sale: CardSaleOut) -> list[Setting]:
     """Return the summary rows of the settings that apply to all occurrences."""
-    series, words, fmt = whole.series, visitor.text["series"], visitor.fmt
-    settings = [Setting(words["repeats"], whole.describe(visitor.language), f"{whole.path}/calendar")]
-    if whole.model is None:
+    series, words, fmt = whole_series.series, visitor.text["series"], visitor.fmt
+    settings = [
+        Setting(words["repeats"], whole_series.describe(visitor.language), f"{whole_series.path}/calendar")
+    ]
+    if whole_series.model is None:
         return settings
-    options, shared = f"{whole.path}/options", f"/console/events/{series.id}"
-    hours = fmt.hours(whole.model.starts_at, whole.model.ends_at, series.time_zone)
+    options_path, event_pages_path = f"{whole_series.path}/options", f"/console/events/{series.id}"
+    hours = fmt.hours(whole_series.model.starts_at, whole_series.model.ends_at, series.time_zone)
     warn = series.warn
     settings += [
-        Setting(words["time"], hours, f"{shared}/settings/time"),
-        Setting(words["price"], await _prices(visitor, whole), f"{shared}/tickets", dialog=False),
-        Setting(words["booking"], _booking(visitor, series), f"{options}/booking"),
+        Setting(words["time"], hours, f"{event_pages_path}/settings/time"),
+        Setting(
+            words["price"], await _prices(visitor, whole_series), f"{event_pages_path}/tickets", dialog=False
+        ),
+        Setting(words["booking"], _booking(visitor, series), f"{options_path}/booking"),
         Setting(
             words["warning"],
             words["warns"].format(people=warn.people, count=warn.days) if warn else words["off"],
-            f"{options}/warning",
+            f"{options_path}/warning",
         ),
     ]
     # `sale.event` is the event that sells the series' passes, if any. The row goes below the price.
     if sale.event or not series.only_together:
-        offers = ", ".join(_pass_offers(visitor, whole, sale))
-        settings.insert(3, Setting(words["passes"], offers or words["no_passes"], f"{options}/passes"))
+        offers = ", ".join(_pass_offers(visitor, whole_series, sale))
+        settings.insert(3, Setting(words["passes"], offers or words["no_passes"], f"{options_path}/passes"))
     return settings
 
 
-async def _prices(visitor: Visitor, whole: WholeSeries) -> str:
-    if whole.series.only_together:
-        course = list((await events_of_course(visitor, whole.series.id)).values())
+async def _prices(visitor: Visitor, whole_series: WholeSeries) -> str:
+    if whole_series.series.only_together:
+        course = list((await events_of_course(visitor, whole_series.series.id)).values())
         if course and (totals := prices_for(visitor, course)):
             return ", ".join(totals)
-    prices = sorted({(ticket.price.amount_minor, ticket.price.currency) for ticket in _tickets(whole)})
+    prices = sorted({(ticket.price.amount_minor, ticket.price.currency) for ticket in _tickets(whole_series)})
     return " · ".join(visitor.fmt.price(*price) for price in prices)
 
 
@@ -176,16 +182,20 @@ def _deadline(visitor: Visitor, hours: int) -> str:
     return str(words["hours_before"].format(count=hours))
 
 
-def _tickets(whole: WholeSeries) -> list[CategoryOut]:
-    return [ticket for ticket in whole.model.categories if ticket.is_for_people] if whole.model else []
+def _tickets(whole_series: WholeSeries) -> list[CategoryOut]:
+    return (
+        [ticket for ticket in whole_series.model.categories if ticket.is_for_people]
+        if whole_series.model
+        else []
+    )
 
 
 def _title(visitor: Visitor, ticket: CategoryOut) -> str:
     return Text(**msgspec.structs.asdict(ticket.title)).best(visitor.language)
 
 
-def _pass_offers(visitor: Visitor, whole: WholeSeries, sale: CardSaleOut) -> Iterator[str]:
-    titles = {ticket.key: _title(visitor, ticket) for ticket in _tickets(whole)}
+def _pass_offers(visitor: Visitor, whole_series: WholeSeries, sale: CardSaleOut) -> Iterator[str]:
+    titles = {ticket.key: _title(visitor, ticket) for ticket in _tickets(whole_series)}
     for offer in sale.offers:
         price = visitor.fmt.price(offer.price.amount_minor, offer.price.currency)
         text = visitor.text["series"]["pass_offer"].format(count=offer.visits, price=price)
@@ -212,22 +222,22 @@ def _faults(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
 
 
 async def _dialog(
-    visitor: Visitor, whole: WholeSeries, option: str, fields: Fields, problem: Problem | None = None
+    visitor: Visitor, whole_series: WholeSeries, option: str, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
     if option not in _OPTIONS:
         raise Problem("not_found")
-    series, tickets = whole.series, _tickets(whole)
-    sale = await visitor.api.read(CardSaleOut, f"{whole.api_path}/cards")
+    series, tickets = whole_series.series, _tickets(whole_series)
+    sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
     current = () if series.changeable_until is None else (series.changeable_until,)
     hours = sorted({*_REBOOKING_HOURS, *current})
     return visitor.page(
         "series_option.html",
         problem,
         option=option,
-        back=whole.path,
+        back=whole_series.path,
         series=series,
         sale=sale,
-        offers=list(zip(_pass_offers(visitor, whole, sale), sale.offers, strict=True)),
+        offers=list(zip(_pass_offers(visitor, whole_series, sale), sale.offers, strict=True)),
         # A course has no passes, because its occurrences cannot be booked separately.
         tickets=[(ticket.key, _title(visitor, ticket)) for ticket in tickets if not series.only_together],
         currency=tickets[0].price.currency if tickets else "",

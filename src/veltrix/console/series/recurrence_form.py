@@ -78,6 +78,7 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
         and f"{monthly};BYMONTHDAY={month_end};BYSETPOS=-1",
         "month_week": f"{monthly};BYDAY={nth_weekday}",
         "month_last_week": is_last and not is_fifth and f"{monthly};BYDAY=-1{weekday}",
+        # The first and third, or the second and fourth, of this weekday in the month.
         "month_two_weeks": not is_fifth and f"{monthly};BYDAY={2 - nth % 2}{weekday},{4 - nth % 2}{weekday}",
         "month_last_day": f"{monthly};BYMONTHDAY=-1",
         "month_last_workday": f"{monthly};BYDAY={_WORKDAYS};BYSETPOS=-1",
@@ -149,21 +150,21 @@ def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
 
     The days, interval and end of the stored rule each keep their spelling unless the form changes them.
     """
-    starts, shown = datetime.fromisoformat(calendar.starts), fields_of(calendar, zone)
+    starts, stored_fields = datetime.fromisoformat(calendar.starts), fields_of(calendar, zone)
     parts, repeat = split_rule(calendar.rule), fields.get("repeat", "")
-    chosen = _choices(fields, starts).get(repeat)
-    if not chosen and (repeat != _KEPT or not parts):
+    chosen_rule = _choices(fields, starts).get(repeat)
+    if not chosen_rule and (repeat != _KEPT or not parts):
         return ""
-    if chosen and chosen != _choices(shown, starts).get(shown["repeat"]):
-        parts = split_rule(chosen) | {
+    if chosen_rule and chosen_rule != _choices(stored_fields, starts).get(stored_fields["repeat"]):
+        parts = split_rule(chosen_rule) | {
             name: parts[name] for name in parts if not name.startswith(("FREQ", "BY"))
         }
-    every = fields.get("every", shown["every"]).strip() or "1"
-    if every != shown["every"]:
-        parts["INTERVAL"] = every
+    interval = fields.get("every", stored_fields["every"]).strip() or "1"
+    if interval != stored_fields["every"]:
+        parts["INTERVAL"] = interval
         if parts["FREQ"] == "DAILY" and "BYDAY" in parts:  # the form shows it as weekly
             parts["FREQ"] = "WEEKLY"
-    if "end" in fields and _end_of(fields) != _end_of(shown):
+    if "end" in fields and _end_of(fields) != _end_of(stored_fields):
         parts = {name: value for name, value in parts.items() if name not in ENDS} | _end_of(fields)
     return join_rule(parts)
 
@@ -186,32 +187,41 @@ def plan_recurrence(
     checkboxes were displayed.
     """
     rule = rule_of(fields, calendar, zone)
-    by_rule = _upcoming(Recurrence(calendar.starts, rule), zone, now)
-    boxes = {
+    rule_starts = _upcoming(Recurrence(calendar.starts, rule), zone, now)
+    ticked_by_start = {
         name.removeprefix(_CHECKBOX_PREFIX): bool(ticked)
         for name, ticked in fields.items()
         if name.startswith(_CHECKBOX_PREFIX)
         and name.removeprefix(_CHECKBOX_PREFIX) > f"{now:{LOCAL_TIME_FORMAT}}"
     }
-    by_shown_rule = _upcoming(Recurrence(calendar.starts, fields.get("for", calendar.rule)), zone, now)
-    added = [at for at, ticked in boxes.items() if ticked and at not in (by_shown_rule or ())]
+    displayed_rule_starts = _upcoming(
+        Recurrence(calendar.starts, fields.get("for", calendar.rule)), zone, now
+    )
+    added = [
+        at for at, ticked in ticked_by_start.items() if ticked and at not in (displayed_rule_starts or ())
+    ]
     if start := parse_local_time(fields.get("add", "")):
-        with suppress(OverflowError):  # such as in the year 1, which was mistyped
+        with suppress(OverflowError):  # a mistyped year, such as 1, can overflow
             added.append(f"{start - moved:{LOCAL_TIME_FORMAT}}")
-            boxes[added[-1]] = True
-    further = tuple(dict.fromkeys([*calendar.further, *(at for at in added if at not in (by_rule or ()))]))
-    shown = _upcoming(Recurrence(calendar.starts, rule, further), zone, now)
-    if shown is None:
+            ticked_by_start[added[-1]] = True
+    additional_starts = tuple(
+        dict.fromkeys([*calendar.further, *(at for at in added if at not in (rule_starts or ()))])
+    )
+    all_starts = _upcoming(Recurrence(calendar.starts, rule, additional_starts), zone, now)
+    if all_starts is None:
         return RecurrencePlan({"rule": rule}, [], [words["no_rule"]])
-    stored = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
-    dates = [(at, boxes.get(at, not is_excluded(datetime.fromisoformat(at), stored))) for at in sorted(shown)]
+    stored_exclusions = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
+    dates = [
+        (at, ticked_by_start.get(at, not is_excluded(datetime.fromisoformat(at), stored_exclusions)))
+        for at in sorted(all_starts)
+    ]
     # An exclusion is either a start time or a whole day (`at[:10]`). Ticking a date removes both.
     included = {name for at, ticked in dates if ticked for name in (at, at[:10])}
-    without = [exception for exception in stored if exception not in included]
-    without += [
-        at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), without)
+    exclusions = [exception for exception in stored_exclusions if exception not in included]
+    exclusions += [
+        at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), exclusions)
     ]
-    return RecurrencePlan({"rule": rule, "dates": list(further), "without": without}, dates, [])
+    return RecurrencePlan({"rule": rule, "dates": list(additional_starts), "without": exclusions}, dates, [])
 
 
 def _upcoming(recurrence: Recurrence, zone: str, now: datetime) -> set[str] | None:

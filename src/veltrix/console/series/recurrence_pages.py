@@ -76,21 +76,25 @@ class _Subject:
             fields, self.calendar, self.zone, self.now, visitor.text["series"], self.moved_by
         )
 
-    def starts(self, at: str) -> str:
-        """Return the actual start time of the occurrence that was planned for `at`."""
-        return self.known[at].starts_at if at in self.known else shift_local_time(at, self.moved_by)
+    def starts(self, planned_at: str) -> str:
+        """Return the actual start time of the occurrence that was scheduled for `planned_at`."""
+        return (
+            self.known[planned_at].starts_at
+            if planned_at in self.known
+            else shift_local_time(planned_at, self.moved_by)
+        )
 
-    def is_cancelled(self, at: str) -> bool:
-        return at in self.known and self.known[at].status == "cancelled"
+    def is_cancelled(self, planned_at: str) -> bool:
+        return planned_at in self.known and self.known[planned_at].status == "cancelled"
 
     @property
     def booked(self) -> set[str]:
         """The planned start times of the upcoming occurrences for which people have tickets."""
         now = f"{self.now:{LOCAL_TIME_FORMAT}}"
         return {
-            at
-            for at, date in self.known.items()
-            if at > now and date.taken and not date.extra and not self.is_cancelled(at)
+            planned_at
+            for planned_at, date in self.known.items()
+            if planned_at > now and date.taken and not date.extra and not self.is_cancelled(planned_at)
         }
 
     @property
@@ -129,7 +133,7 @@ class RecurrencePages:
         plan, words = subject.plan(visitor, fields), visitor.text["series"]
         if not _is_confirmed(fields, plan):
             return await _form(visitor, subject, fields)
-        starts = [datetime.fromisoformat(at) for at, ticked in plan.dates if ticked]
+        starts = [datetime.fromisoformat(planned_at) for planned_at, ticked in plan.dates if ticked]
         if not 0 < len(starts) <= limits.EVENT_DAYS_MAX:
             too_many = visitor.text["days"]["too_many"].format(most=limits.EVENT_DAYS_MAX)
             return await _form(visitor, subject, fields, fault=too_many if starts else words["no_dates"])
@@ -170,16 +174,16 @@ class RecurrencePages:
     @console_form("/series/{series}/calendar", "changeSeriesCalendar", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview the dates or, once the member has confirmed them, save the recurrence."""
-        whole = await visitor.enter_series()
-        subject = _series_subject(whole)
+        whole_series = await visitor.enter_series()
+        subject = _series_subject(whole_series)
         plan = subject.plan(visitor, fields)
         if not _is_confirmed(fields, plan):
             return await _form(visitor, subject, fields)
         try:
-            await visitor.api.patch(whole.api_path, plan.body | options_body(fields))
+            await visitor.api.patch(whole_series.api_path, plan.body | options_body(fields))
         except Problem as problem:
             return await _form(visitor, subject, fields, problem)
-        return visitor.redirect(whole.path, "saved")
+        return visitor.redirect(whole_series.path, "saved")
 
     @console_page("GET", "/series/{series}/new-date", "newSeriesDate", Scope.WRITE)
     async def new_date(self, visitor: Visitor) -> HttpResponse:
@@ -187,18 +191,18 @@ class RecurrencePages:
 
     @console_form("/series/{series}/new-date", "addSeriesDate", Scope.WRITE)
     async def add_date(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        whole = await visitor.enter_series()
-        subject, start = _series_subject(whole), parse_local_time(fields.get("add", ""))
+        whole_series = await visitor.enter_series()
+        subject, start = _series_subject(whole_series), parse_local_time(fields.get("add", ""))
         plan = subject.plan(
             visitor, fields_of(subject.calendar, subject.zone) | {"add": fields.get("add", "")}
         )
         if start is None or start <= subject.now or plan.faults:
-            return _date_form(visitor, whole, fields, fault=visitor.text["series"]["no_future_date"])
+            return _date_form(visitor, whole_series, fields, fault=visitor.text["series"]["no_future_date"])
         try:
-            await visitor.api.patch(whole.api_path, plan.body)
+            await visitor.api.patch(whole_series.api_path, plan.body)
         except Problem as problem:
-            return _date_form(visitor, whole, fields, problem)
-        return visitor.redirect(whole.path, "date_added")
+            return _date_form(visitor, whole_series, fields, problem)
+        return visitor.redirect(whole_series.path, "date_added")
 
 
 def _event_subject(visitor: Visitor, event: EventOut) -> _Subject:
@@ -211,28 +215,32 @@ def _weekly(subject: _Subject, count: int) -> Fields:
     return weekly | {"end": "count", "count": str(count)}
 
 
-def _series_subject(whole: WholeSeries) -> _Subject:
-    series, known = whole.series, {date.planned_at: date for date in whole.upcoming}
-    now = datetime.fromisoformat(whole.now)
+def _series_subject(whole_series: WholeSeries) -> _Subject:
+    series, known = whole_series.series, {date.planned_at: date for date in whole_series.upcoming}
+    now = datetime.fromisoformat(whole_series.now)
     return _Subject(recurrence_of(series), series.time_zone, now, known, series=series)
 
 
 def _is_confirmed(fields: Fields, plan: RecurrencePlan) -> bool:
     """Return whether the member pressed Save after previewing this same rule, which the field `for` holds."""
-    is_seen = fields.get("for") == plan.body["rule"] and not fields.get("add")
-    return fields.get("step") == "save" and is_seen and not plan.faults
+    was_previewed = fields.get("for") == plan.body["rule"] and not fields.get("add")
+    return fields.get("step") == "save" and was_previewed and not plan.faults
 
 
 def _date_form(
-    visitor: Visitor, whole: WholeSeries, fields: Fields, problem: Problem | None = None, fault: str = ""
+    visitor: Visitor,
+    whole_series: WholeSeries,
+    fields: Fields,
+    problem: Problem | None = None,
+    fault: str = "",
 ) -> HttpResponse:
     return visitor.page(
         "series_new_date.html",
         problem,
-        back=whole.path,
+        back=whole_series.path,
         fields=fields,
         faults={"add": fault},
-        not_in_course=_series_subject(whole).is_booked_course,
+        not_in_course=_series_subject(whole_series).is_booked_course,
     )
 
 
@@ -240,11 +248,13 @@ async def _form(
     visitor: Visitor, subject: _Subject, fields: Fields, problem: Problem | None = None, fault: str = ""
 ) -> HttpResponse:
     plan, words = subject.plan(visitor, fields), visitor.text["series"]
-    ticked_starts = [at for at, ticked in plan.dates if ticked and not subject.is_cancelled(at)]
+    ticked_starts = [
+        planned_at for planned_at, ticked in plan.dates if ticked and not subject.is_cancelled(planned_at)
+    ]
     course = await _course_events(visitor, subject, ticked_starts)
     faults = visitor.faults(problem)
     is_endless = fields.get("end") == "never" and fields.get("repeat") != "none"
-    create = words["create"] if is_endless or len(ticked_starts) <= 1 else words["create_dates"]
+    create_label = words["create"] if is_endless or len(ticked_starts) <= 1 else words["create_dates"]
     return visitor.page(
         "repeat.html",
         problem,
@@ -259,21 +269,22 @@ async def _form(
         rule_changed=fields.get("for") != plan.body["rule"],
         dates=[
             DateChoice(
-                f"on.{at}",
-                visitor.fmt.when(subject.starts(at), subject.zone, short=True),
+                f"on.{planned_at}",
+                visitor.fmt.when(subject.starts(planned_at), subject.zone, short=True),
                 ticked,
-                subject.is_cancelled(at),
+                subject.is_cancelled(planned_at),
             )
-            for at, ticked in plan.dates
+            for planned_at, ticked in plan.dates
         ],
         count=len(ticked_starts),
         outline=_outline(visitor, subject, ticked_starts),
         edits_dates=bool(subject.series or plan.body.get("dates") or plan.body.get("without")),
         submit=words["save"]
         if subject.series or subject.is_for_days
-        else create.format(count=len(ticked_starts)),
+        else create_label.format(count=len(ticked_starts)),
         removes_booked=not plan.faults and not subject.booked <= set(ticked_starts),
-        not_in_course=subject.is_booked_course and any(at not in subject.known for at in ticked_starts),
+        not_in_course=subject.is_booked_course
+        and any(planned_at not in subject.known for planned_at in ticked_starts),
         course=prices_for(visitor, course) if len(course) > 1 else [],
         groups=choice_groups(subject.calendar, subject.zone, words, visitor.language),
         positions=position_labels(visitor.language),
@@ -284,8 +295,8 @@ async def _form(
 def _outline(visitor: Visitor, subject: _Subject, ticked_starts: list[str]) -> str:
     """Summarize the dates by naming the first few and the last."""
 
-    def day(at: str) -> str:
-        return visitor.fmt.day(subject.starts(at), subject.zone, weekday=True, short=True)
+    def day(planned_at: str) -> str:
+        return visitor.fmt.day(subject.starts(planned_at), subject.zone, weekday=True, short=True)
 
     if len(ticked_starts) <= _NAMED_DATES:
         return " · ".join(map(day, ticked_starts))
@@ -298,5 +309,7 @@ async def _course_events(visitor: Visitor, subject: _Subject, ticked_starts: lis
     events = await events_of_course(visitor, series.id) if series and series.only_together else {}
     if not events:
         return []
-    past = [event for at, event in events.items() if at <= f"{subject.now:{LOCAL_TIME_FORMAT}}"]
-    return past + [events.get(at) or events[max(events)] for at in ticked_starts]
+    past = [
+        event for planned_at, event in events.items() if planned_at <= f"{subject.now:{LOCAL_TIME_FORMAT}}"
+    ]
+    return past + [events.get(planned_at) or events[max(events)] for planned_at in ticked_starts]

@@ -66,23 +66,25 @@ class SeriesTabs:
 
     @console_page("GET", "/series/{series}", "series", Scope.READ)
     async def dates(self, visitor: Visitor) -> HttpResponse:
-        whole, query = await visitor.enter_series(), visitor.query
-        is_past, cursor = _is_past(whole, query), query.get("cursor", "")
-        page = await _dates(visitor, whole, is_past, _ROWS if cursor or is_past else _FIRST_ROWS, cursor)
-        sale = await visitor.api.read(CardSaleOut, f"{whole.api_path}/cards")
+        whole_series, query = await visitor.enter_series(), visitor.query
+        is_past, cursor = _is_past(whole_series, query), query.get("cursor", "")
+        page = await _dates(
+            visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_ROWS, cursor
+        )
+        sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
-        series, model = whole.series, whole.model
+        series, model = whole_series.series, whole_series.model
         has_passes_or_rebooking = bool(sale.event) or (
             series.changeable_until is not None and not series.only_together
         )
         return visitor.page(
             "series.html",
             series=series,
-            here=whole.path,
-            filters=_filters(visitor, whole, is_past),
-            rows=[_date_row(visitor, whole, occurrence) for occurrence in page.items],
+            here=whole_series.path,
+            filters=_filters(visitor, whole_series, is_past),
+            rows=[_date_row(visitor, whole_series, occurrence) for occurrence in page.items],
             more=_next_page(page.next_cursor, is_past),
-            settings=await settings_of(visitor, whole, sale),
+            settings=await settings_of(visitor, whole_series, sale),
             practising=has_passes_or_rebooking
             and model is not None
             and await uses_test_payments(visitor, model),
@@ -91,9 +93,9 @@ class SeriesTabs:
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
     async def people(self, visitor: Visitor) -> HttpResponse:
         """List the attendees of one page of occurrences, with one row per person."""
-        whole, query = await visitor.enter_series(), visitor.query
-        is_past, search = _is_past(whole, query), query.get("q", "").strip()
-        page = await _dates(visitor, whole, is_past, _ROWS, query.get("cursor", ""))
+        whole_series, query = await visitor.enter_series(), visitor.query
+        is_past, search = _is_past(whole_series, query), query.get("q", "").strip()
+        page = await _dates(visitor, whole_series, is_past, _ROWS, query.get("cursor", ""))
         booked = [item for item in page.items if item.status != "cancelled" and (item.taken or item.waiting)]
         people, is_complete, slot = dict[str, PersonRow](), True, query.get("slot", "")
         for occurrence in booked:
@@ -106,16 +108,16 @@ class SeriesTabs:
                 limit=min(limits.PAGE_MAX_ROWS, limits.SERIES_PEOPLE_ROWS_MAX // len(booked)),
             )
             is_complete = is_complete and orders.next_cursor is None and orders.complete is not False
-            day = visitor.fmt.day(occurrence.starts_at, whole.series.time_zone, short=True)
+            day = visitor.fmt.day(occurrence.starts_at, whole_series.series.time_zone, short=True)
             for order in orders.items:
                 _add_order(people, order, day)
         return visitor.page(
             "series_people.html",
-            here=whole.path,
-            filters=_filters(visitor, whole, is_past),
+            here=whole_series.path,
+            filters=_filters(visitor, whole_series, is_past),
             when="past" if is_past else "upcoming",
             search=search,
-            slots=await slot_options(visitor, whole.model) if whole.model else {},
+            slots=await slot_options(visitor, whole_series.model) if whole_series.model else {},
             people=sorted(people.values(), key=lambda person: person.name.casefold()),
             is_complete=is_complete,
             more=_next_page(page.next_cursor, is_past, q=search, slot=slot),
@@ -128,19 +130,25 @@ class SeriesTabs:
 
     @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
     async def money(self, visitor: Visitor) -> HttpResponse:
-        whole, api = await visitor.enter_series(), visitor.api
-        first_page = await api.read(SeriesDatePage, f"{whole.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX)
+        whole_series, api = await visitor.enter_series(), visitor.api
+        first_page = await api.read(
+            SeriesDatePage, f"{whole_series.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX
+        )
         computes_totals = first_page.next_cursor is None or "money" in visitor.query
-        sale = await api.read(CardSaleOut, f"{whole.api_path}/cards")
+        sale = await api.read(CardSaleOut, f"{whole_series.api_path}/cards")
         summary = await api.read(EventSummary, f"/v1/events/{sale.event}/summary") if sale.event else None
-        sums = (await api.read(SeriesSums, f"{whole.api_path}/money")).items if computes_totals else None
+        sums = (
+            (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items if computes_totals else None
+        )
         pass_sums = summary.payments if summary and summary.complete else None
         return visitor.page(
             "series_money.html",
             sums=_with_passes(sums, pass_sums) if sums is not None and pass_sums else sums,
             sale=sale,
             pass_sums=pass_sums,
-            rows=[_date_row(visitor, whole, item) for item in whole.upcoming if item.taken][:_ROWS],
+            rows=[_date_row(visitor, whole_series, item) for item in whole_series.upcoming if item.taken][
+                :_ROWS
+            ],
         )
 
 
@@ -156,17 +164,17 @@ def _with_passes(sums: list[SeriesSum], passes: PaymentTotals) -> list[SeriesSum
     return list(by_currency.values())
 
 
-def _is_past(whole: WholeSeries, query: dict[str, str]) -> bool:
-    return query.get("when", "upcoming" if whole.upcoming else "past") == "past"
+def _is_past(whole_series: WholeSeries, query: dict[str, str]) -> bool:
+    return query.get("when", "upcoming" if whole_series.upcoming else "past") == "past"
 
 
 async def _dates(
-    visitor: Visitor, whole: WholeSeries, is_past: bool, limit: int, cursor: str
+    visitor: Visitor, whole_series: WholeSeries, is_past: bool, limit: int, cursor: str
 ) -> SeriesDatePage:
-    today = date.fromisoformat(whole.now[:10])
+    today = date.fromisoformat(whole_series.now[:10])
     days = {"to": today - timedelta(days=1)} if is_past else {"from": today}
     return await visitor.api.read(
-        SeriesDatePage, f"{whole.api_path}/dates", limit=limit, cursor=cursor, **days
+        SeriesDatePage, f"{whole_series.api_path}/dates", limit=limit, cursor=cursor, **days
     )
 
 
@@ -178,20 +186,20 @@ def _next_page(cursor: str | None, is_past: bool, **query: str) -> str:
     )
 
 
-def _filters(visitor: Visitor, whole: WholeSeries, is_past: bool) -> list[Link]:
+def _filters(visitor: Visitor, whole_series: WholeSeries, is_past: bool) -> list[Link]:
     words = visitor.text["series"]
-    links = [Link(f"{words['upcoming']} {whole.series.coming}", "?when=upcoming", current=not is_past)]
-    if is_past or whole.series.starts_at < whole.now:
+    links = [Link(f"{words['upcoming']} {whole_series.series.coming}", "?when=upcoming", current=not is_past)]
+    if is_past or whole_series.series.starts_at < whole_series.now:
         links.append(Link(words["past"], "?when=past", current=is_past))
     return links
 
 
-def _date_row(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> DateRow:
-    starts, zone, fmt = occurrence.starts_at, whole.series.time_zone, visitor.fmt
+def _date_row(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateOut) -> DateRow:
+    starts, zone, fmt = occurrence.starts_at, whole_series.series.time_zone, visitor.fmt
     href = f"/console/events/{occurrence.event}" if occurrence.event else ""
     # Times are ISO strings: [:10] is the date, and [11:16] the time of day.
-    is_today = starts[:10] == whole.now[:10]
-    is_usual = whole.model is not None and starts[11:16] == whole.model.starts_at[11:16]
+    is_today = starts[:10] == whole_series.now[:10]
+    is_usual = whole_series.model is not None and starts[11:16] == whole_series.model.starts_at[11:16]
     has_door = is_today and occurrence.status in ("open", "closed") and visitor.api.may(Scope.DOOR)
     return DateRow(
         occurrence,
@@ -199,12 +207,12 @@ def _date_row(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -
         "" if is_usual and not is_today else fmt.time(starts, zone),
         href,
         f"{href}/door" if has_door else "",
-        list(_badges(visitor, whole, occurrence)),
-        list(_menu(visitor, whole, occurrence, href)) if href else [],
+        list(_badges(visitor, whole_series, occurrence)),
+        list(_menu(visitor, whole_series, occurrence, href)) if href else [],
     )
 
 
-def _badges(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> Iterator[Badge]:
+def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateOut) -> Iterator[Badge]:
     words = visitor.text["series"]
     if occurrence.event is None:
         yield (
@@ -224,21 +232,23 @@ def _badges(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut) -> 
         yield Badge(words["sold_out"], "good")
     if occurrence.event and occurrence.problem:
         yield Badge(words["update_refused"], "bad")
-    if occurrence.by_hand and not whole.is_updating:
+    if occurrence.by_hand and not whole_series.is_updating:
         yield Badge(words["by_hand" if occurrence.starts_at == occurrence.planned_at else "moved"], "plain")
 
 
-def _menu(visitor: Visitor, whole: WholeSeries, occurrence: SeriesDateOut, href: str) -> Iterator[Link]:
-    words, later = visitor.text["series"], f"{whole.path}/later?event={occurrence.event}"
+def _menu(
+    visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateOut, href: str
+) -> Iterator[Link]:
+    words, later_dates_url = visitor.text["series"], f"{whole_series.path}/later?event={occurrence.event}"
     yield Link(words["see_people"], f"{href}/people", "people")
     if not visitor.api.may(Scope.WRITE) or occurrence.status in ("cancelled", "ended"):
         return
     yield Link(words["message"], f"{href}/messages/new", "mail")
     yield Link(words["move"], f"{href}/settings/time", "calendar", dialog=True)
     if occurrence.by_hand:
-        yield Link(visitor.text["later"]["change"], later, "copy", dialog=True)
+        yield Link(visitor.text["later"]["change"], later_dates_url, "copy", dialog=True)
     if occurrence.status != "draft":
-        yield Link(visitor.text["later"]["cancel"], f"{later}&what=cancel", "close", dialog=True)
+        yield Link(visitor.text["later"]["cancel"], f"{later_dates_url}&what=cancel", "close", dialog=True)
         yield Link(
             visitor.text["later"]["cancel_one"], href, "close", dialog=True, action="cancel", danger=True
         )
