@@ -162,7 +162,7 @@ class PastAttendees:
     async def _is_registered(self, cached_event: CachedEvent, email: str) -> bool:
         """Whether this address is the contact of an active registration for the event."""
         query = Filter(cached_event.event.id, ACTIVE, person=cached_event.hashes.person(email))
-        return bool(await self._queries.registrations(query, -1, 1))
+        return bool(await self._queries.registrations(query, after=-1, limit=1))
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
         """The hashes of the addresses that have not bounced and are not suppressed for messages."""

@@ -27,21 +27,21 @@ class PinnedMessages:
         self._has_pins = RecordCache(self._events, ports.clock, False)
         """Whether an event has pins. The cache saves a query on the pages of events without any."""
 
-    async def pin(self, message: str, event: Event, recipients: Mapping[str, list[str]]) -> None:
+    async def pin(self, message_id: str, event: Event, recipients: Mapping[str, list[str]]) -> None:
         """Pin a message for `recipients`, which are keyed by registration id. The call is idempotent."""
         organizer, now_ms = event.organizer, self._clock.now_ms()
         expires_ms = max(now_ms, event.spec.ends_ms()) + limits.PINNED_MESSAGE_DAYS * limits.DAY_MS
         pins = [
             self._pins.new(
                 organizer,
-                f"{message}/{registration}",
-                people,
+                f"{message_id}/{registration_id}",
+                recipient_ids,
                 now_ms,
                 event=event.id,
-                about=registration,
+                about=registration_id,
                 expires_ms=expires_ms,
             )
-            for registration, people in recipients.items()
+            for registration_id, recipient_ids in recipients.items()
         ]
         await self._pins.add(*pins)
         await self._events.add(self._events.new(organizer, event.id, True, now_ms, event=event.id))

@@ -49,12 +49,12 @@ class RecordWebhooks:
             endpoint.id for endpoint in endpoints if endpoint.enabled and not endpoint.kinds.isdisjoint(kinds)
         ]
 
-    async def queue(self, kind: ChangeKind, subject: str, once: str, data: ChangeData) -> None:
+    async def queue(self, kind: ChangeKind, subject: str, idempotency_key: str, data: ChangeData) -> None:
         """Queue a webhook about the record with the id `subject` for all subscribed endpoints.
 
-        `once` is an idempotency key that distinguishes changes of the same record.
+        The idempotency key distinguishes changes of the same record.
         """
-        await self.queue_all(data.organizer, kind, {subject: data}, once)
+        await self.queue_all(data.organizer, kind, {subject: data}, idempotency_key)
 
     async def queue_all(
         self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], once: str = ""

@@ -52,13 +52,13 @@ class UnsentMails:
         async with aclosing(self._waiting(organizer, position.value.place if position else 0)) as pages:
             return len(await anext(pages, []))
 
-    async def send_tickets(self, organizer: str, by: str) -> int:
+    async def send_tickets(self, organizer: str, requested_by: str) -> int:
         """Queue a ticket mail for each waiting person, and return the count. A retry sends no duplicates."""
         position, now_ms = await self._positions.get(organizer, _ID), self._clock.now_ms()
         after, newest, count = position.value.place if position else 0, 0, 0
         async for page in self._waiting(organizer, after):
             if page:
-                actions = [_catch_up_action(delivery, now_ms, by) for delivery in page]
+                actions = [_catch_up_action(delivery, now_ms, requested_by) for delivery in page]
                 await self._notification.notification_settings.add_actions(actions)
                 newest, count = max(newest, page[0].place), count + len(page)
         if newest:
@@ -104,7 +104,7 @@ class UnsentMails:
         return event.status is not EventStatus.CANCELLED and event.spec.ends_ms() > self._clock.now_ms()
 
 
-def _catch_up_action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
+def _catch_up_action(delivery: Delivery, now_ms: int, requested_by: str) -> AdminAction:
     """Return the task that makes the notification service mail a person's current tickets.
 
     There is no such mail for a booking, so the booking's last mail is sent again.
@@ -119,6 +119,6 @@ def _catch_up_action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
         now_ms,
         notice_filter,
         addresses=(notice.recipient,) if notice.event else (),
-        by=by,
+        by=requested_by,
         request=f"catch up {notice.id}",
     )

@@ -419,17 +419,20 @@ class EndpointService:
     async def queue_action(
         self, endpoint: Endpoint, kind: AdminActionKind, by: str, request: str = ""
     ) -> Ordered:
-        """Request a test webhook (`PING`), or re-enable a disabled or paused endpoint (`ENABLE`)."""
+        """Queue a test webhook (`PING`), or the re-enabling of a disabled or paused endpoint (`ENABLE`).
+
+        `by` identifies who asked. The result is the API's acknowledgement of a queued action.
+        """
         if kind is AdminActionKind.ENABLE:
             await self.change(endpoint, EndpointChange(enabled=True))
-        number = await self.notification_ports.notification_settings.add_action(
+        action_number = await self.notification_ports.notification_settings.add_action(
             AdminAction(
                 kind, endpoint.organizer, self.clock.now_ms(), target=endpoint.id, by=by, request=request
             )
         )
-        response = Ordered(number)
+        response = Ordered(action_number)
         if kind is AdminActionKind.PING:
-            response.notice = ping_id(number, endpoint.id)
+            response.notice = ping_id(action_number, endpoint.id)
         return response
 
     async def end_secret(self, endpoint: Endpoint, secret_id: str) -> None:

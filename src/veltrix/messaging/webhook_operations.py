@@ -1,5 +1,8 @@
-"""API operations on an organizer's webhook endpoints and their signing secrets. The logic is in
-`webhook_endpoints`, which the command line also uses."""
+"""API operations on an organizer's webhook endpoints and their signing secrets.
+
+The logic is in `webhook_endpoints`. The API schema `Ordered` acknowledges a queued action, such as a ping. A
+handler saves in `request.result` what it needs to replay its response for a repeated Idempotency-Key.
+"""
 
 from __future__ import annotations
 

@@ -95,7 +95,7 @@ class AdminActionRunner:
     async def step(self) -> bool:
         """Execute the next action, or one page of it if it affects many notices. Return False if idle."""
         progress = await self.action_executor.progress()
-        actions = await self.notification_settings.actions(progress.seq, 1)
+        actions = await self.notification_settings.actions(after_seq=progress.seq, limit=1)
         if not actions:
             return await self._rewind_after_restore(progress)
         action = actions[0]
@@ -150,7 +150,7 @@ class AdminActionRunner:
         limit = limits.TICKETS_AGAIN_MAX
         for person in action.addresses:
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person)):
-                for registration in await self.queries.registrations(query, -1, limit):
+                for registration in await self.queries.registrations(query, after=-1, limit=limit):
                     for addressee in everyone(registration, NoticeKind.TICKETS):
                         if addressee.recipient == person:
                             addressees.setdefault(registration.id, addressee)

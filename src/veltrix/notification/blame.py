@@ -43,8 +43,10 @@ class _Suspect:
     def is_at_fault(self) -> bool:
         if self.overtaken >= limits.BLAME_OVERTAKEN:
             return True
-        needed = limits.BLAME_PROMPT_REFUSALS if self.was_overtaken_promptly else len(limits.BLAME_RETRY_S)
-        return not self.is_shared and self.refusals >= needed
+        refusals_needed = (
+            limits.BLAME_PROMPT_REFUSALS if self.was_overtaken_promptly else len(limits.BLAME_RETRY_S)
+        )
+        return not self.is_shared and self.refusals >= refusals_needed
 
 
 @dataclass(slots=True)
@@ -58,7 +60,7 @@ class _Evidence:
     def record_acceptance(self, claimed: Claimed, began_s: float) -> None:
         """Update the evidence after a mail was accepted in an attempt that started at `began_s`."""
         accepted_suspect = self.forget(claimed.notice.id)
-        is_new = claimed.fence == 1  # first attempt; a retry may be a suspect in another process
+        is_new = claimed.fence == 1  # `fence` counts claims; a retry may be another process's suspect
         for notice_id, suspect in list(self.streak.items()):
             if suspect.refused_s <= began_s:  # otherwise this mail may have been the last within a limit
                 del self.streak[notice_id]
@@ -69,22 +71,22 @@ class _Evidence:
             for suspect in self._mark_shared(accepted_suspect.answer):
                 suspect.overtaken = 0
 
-    def record_refusal(self, notice: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
+    def record_refusal(self, notice_id: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
         """Record an ambiguous refusal, and return the attempt as the dispatcher should treat it.
 
         The attempt is unchanged if the mail is at fault. Otherwise it becomes a temporary failure of the
         account or, while the cause is undecided, of this mail alone (`own_fault`).
         """
-        suspect = self.suspects.get(notice)
+        suspect = self.suspects.get(notice_id)
         if suspect is None or suspect.answer != attempt.detail:
-            suspect = self.suspects[notice] = _Suspect(recipient, attempt.detail)
+            suspect = self.suspects[notice_id] = _Suspect(recipient, attempt.detail)
         if suspect.is_at_fault:
             if attempt.sent is Sent.REFUSED:
-                self.forget(notice)
+                self.forget(notice_id)
             return attempt
         wait_s = limits.BLAME_RETRY_S[min(suspect.refusals, len(limits.BLAME_RETRY_S) - 1)]
         suspect.refused_s, suspect.refusals = now_s, suspect.refusals + 1
-        self.streak[notice] = suspect
+        self.streak[notice_id] = suspect
         if len(self.suspects) > limits.BLAME_SUSPECTS_MAX:
             self.forget(next(iter(self.suspects)))
         recipients = {
@@ -98,13 +100,13 @@ class _Evidence:
         wait_s = max(wait_s, attempt.retry_after_s or 0.0)
         return Attempt(Sent.NOT_SENT, attempt.detail, wait_s, own_fault=True, unreached=True)
 
-    def forget(self, notice: str) -> _Suspect | None:
-        self.streak.pop(notice, None)
-        return self.suspects.pop(notice, None)
+    def forget(self, notice_id: str) -> _Suspect | None:
+        self.streak.pop(notice_id, None)
+        return self.suspects.pop(notice_id, None)
 
-    def _mark_shared(self, answer: str) -> list[_Suspect]:
+    def _mark_shared(self, response: str) -> list[_Suspect]:
         """Attribute this server response to the account, and return the suspects that received it."""
-        suspects = [suspect for suspect in self.suspects.values() if suspect.answer == answer]
+        suspects = [suspect for suspect in self.suspects.values() if suspect.answer == response]
         for suspect in suspects:
             suspect.is_shared = True
         return suspects

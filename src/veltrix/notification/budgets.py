@@ -33,7 +33,7 @@ class MailBudgets:
         self._clock = clock
         self._budget = budget
         self._counted: dict[str, tuple[str, int]] = {}
-        """The target and the time of counting, for each mail in flight."""
+        """The target and the reservation time, for each mail in flight."""
         self._unused: dict[str, list[int]] = {}
         """By target: the times of the reservations that the next `flush` releases."""
         self._postponed: dict[tuple[str, Priority], tuple[int, int]] = {}
@@ -54,9 +54,9 @@ class MailBudgets:
 
     def settle(self, result: Result) -> None:
         """Record an attempt's result. If the mail was not sent, the next `flush` releases its reservation."""
-        counted = self._counted.pop(result.notice, None)
-        if counted is not None and result.outcome not in (Sent.ACCEPTED, Sent.UNKNOWN):
-            target, at_ms = counted
+        reservation = self._counted.pop(result.notice, None)
+        if reservation is not None and result.outcome not in (Sent.ACCEPTED, Sent.UNKNOWN):
+            target, at_ms = reservation
             self._unused.setdefault(target, []).append(at_ms)
 
     async def flush(self) -> None:
@@ -80,18 +80,18 @@ class MailBudgets:
             stored, version = await self._stores.deliveries.mail_usage(target)
             now_ms = self._clock.now_ms()
             usage = compacted(stored, now_ms)
-            fitting = sum(
-                budget.due_ms(usage, _priority(notice), now_ms, ahead) <= now_ms
-                for ahead, notice in enumerate(notices)
+            allowed_count = sum(
+                budget.due_ms(usage, _priority(notice), now_ms, mails_ahead) <= now_ms
+                for mails_ahead, notice in enumerate(notices)
             )
-            if fitting:
-                usage = [*usage, (now_ms, fitting)]
+            if allowed_count:
+                usage = [*usage, (now_ms, allowed_count)]
             if usage == stored or await self._stores.action_executor.change_mail_usage(
                 target, usage, version
             ):
                 break
-        self._counted |= {notice.id: (target, now_ms) for notice in notices[:fitting]}
-        return {notice.id: self._wait_ms(notice, budget, usage, now_ms) for notice in notices[fitting:]}
+        self._counted |= {notice.id: (target, now_ms) for notice in notices[:allowed_count]}
+        return {notice.id: self._wait_ms(notice, budget, usage, now_ms) for notice in notices[allowed_count:]}
 
     def _wait_ms(self, notice: Notice, budget: MailBudget, usage: Usage, now_ms: int) -> int:
         """Return how long to postpone a mail.
@@ -102,11 +102,11 @@ class MailBudgets:
         # Mails that were counted just now may turn out not to be sent.
         settled_usage = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
         queue = notice.target, priority
-        first_ms, ahead = self._postponed.get(queue, (0, 0))
-        if first_ms <= now_ms:
-            first_ms, ahead = now_ms + limits.MAIL_BUDGET_MARGIN_MS, 0
-        self._postponed[queue] = first_ms, ahead + 1
-        due_ms = max(first_ms, budget.due_ms(settled_usage, priority, now_ms, ahead))
+        first_due_ms, mails_ahead = self._postponed.get(queue, (0, 0))
+        if first_due_ms <= now_ms:
+            first_due_ms, mails_ahead = now_ms + limits.MAIL_BUDGET_MARGIN_MS, 0
+        self._postponed[queue] = first_due_ms, mails_ahead + 1
+        due_ms = max(first_due_ms, budget.due_ms(settled_usage, priority, now_ms, mails_ahead))
         return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
 
 

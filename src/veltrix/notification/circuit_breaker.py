@@ -43,8 +43,8 @@ _NEW_WEIGHT: Final = 0.3  # weight of the latest attempt in the moving average o
 class CircuitBreakers:
     """The breakers, rate limits and concurrency limits of all targets.
 
-    A rate of 0 means no limit, and an endpoint's own rate overrides `webhook_rate_per_s`. With `mail_hold`, a
-    mail whose lease expired waits for an operator.
+    A rate of 0 means no limit, and an endpoint's own rate overrides `webhook_rate_per_s`. With
+    `hold_unknown_mails`, a mail whose lease expired waits for an operator, because it may have been sent.
     """
 
     deliveries: Deliveries
@@ -89,8 +89,8 @@ class CircuitBreakers:
 
     def concurrency_limits(
         self,
-        relays: Mapping[str, int],
-        webhooks: int,
+        relay_capacity: Mapping[str, int],
+        webhook_capacity: int,
         in_flight: Mapping[str, int],
         endpoints: Mapping[str, Endpoint],
     ) -> ConcurrencyLimits:
@@ -100,20 +100,20 @@ class CircuitBreakers:
         rate_per_s = self.mail_rate_per_s
         by_target = {
             channel: ConcurrencyLimit(free, rate_per_s, _burst(rate_per_s), self.mail_hold)
-            for channel, free in relays.items()
+            for channel, free in relay_capacity.items()
         }
         default = ConcurrencyLimit(
-            min(webhooks, limits.WEBHOOKS_PER_ENDPOINT),
+            min(webhook_capacity, limits.WEBHOOKS_PER_ENDPOINT),
             self.webhook_rate_per_s,
             _burst(self.webhook_rate_per_s),
         )
         for name in endpoints.keys() | in_flight.keys() | self._latency_s.keys():
-            if name in relays:
+            if name in relay_capacity:
                 continue
             endpoint = endpoints.get(name)
             rate_per_s = (endpoint.rate_per_s if endpoint is not None else 0.0) or self.webhook_rate_per_s
             hold = endpoint is not None and endpoint.on_unknown is OnUnknown.HOLD
-            available = min(webhooks, self._endpoint_max(name) - in_flight.get(name, 0))
+            available = min(webhook_capacity, self._endpoint_max(name) - in_flight.get(name, 0))
             limit = ConcurrencyLimit(max(0, available), rate_per_s, _burst(rate_per_s), hold)
             if limit != default:
                 by_target[name] = limit
@@ -181,10 +181,10 @@ class CircuitBreakers:
         self._changes.setdefault(name, []).append(change)
 
     def _measure(self, name: str, seconds: float) -> None:
-        before = self._latency_s.pop(name, seconds)
+        average_s = self._latency_s.pop(name, seconds)
         if len(self._latency_s) >= _LATENCIES_MAX:
             del self._latency_s[next(iter(self._latency_s))]
-        self._latency_s[name] = before + _NEW_WEIGHT * (seconds - before)
+        self._latency_s[name] = average_s + _NEW_WEIGHT * (seconds - average_s)
 
 
 async def announce_transport(deliveries: Deliveries, action_executor: ActionExecutor, channel: str) -> None:

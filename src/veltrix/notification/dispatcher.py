@@ -124,7 +124,7 @@ class Dispatcher:
         """The maximum number of mails in flight.
 
         A claim costs as much as several mails, so the limit is higher if every relay is fast. It is not
-        raised with `mail_hold`, where each mail of a crashed process needs an operator's decision.
+        raised with `hold_unknown_mails`, where each mail of a crashed process needs an operator's decision.
         """
         breakers = self.breakers
         if breakers is None or breakers.mail_hold or not all(map(breakers.is_fast, self.channels.to_people)):
@@ -151,8 +151,9 @@ class Dispatcher:
         if not notices:
             return
         self._forgotten.update(notice for notice in notices if self._sending.get(notice, self) is None)
-        local = (notice for notice in notices if notice not in self._through_accounts)  # may leave files
-        sending = [task for notice in local if (task := self._sending.get(notice)) is not None]
+        # Only sends through the deployment's own transport can write files, which must be deleted below.
+        relayed = (notice for notice in notices if notice not in self._through_accounts)
+        sending = [task for notice in relayed if (task := self._sending.get(notice)) is not None]
         if sending:
             await asyncio.wait(sending)
         for sender in self.channels.senders.values():
@@ -181,21 +182,21 @@ class Dispatcher:
     async def step(self) -> bool:
         """Claim and start as many notices as there is capacity for; returns whether to claim again at
         once."""
-        mails, webhooks = self._capacity()
-        if (not mails and not webhooks) or self.clock.monotonic_s() < self._paused_until_s:
+        mail_slots, webhook_slots = self._capacity()
+        if (not mail_slots and not webhook_slots) or self.clock.monotonic_s() < self._paused_until_s:
             return False
         await self.throttle()
         await self.clock.synchronize()  # a wrong clock would treat other processes' leases as expired
         if self.clock.set_back:
             await self._correct_times()
-        allowed = await self._concurrency_limits(mails, webhooks)
+        concurrency_limits = await self._concurrency_limits(mail_slots, webhook_slots)
         claimed_s = self.clock.monotonic_s()
         now_ms = self.clock.now_ms()
         # `buggify` injects faults in simulations, and is always false in production.
-        limit = 1 if buggify("dispatcher.claim_one") else mails + webhooks
+        limit = 1 if buggify("dispatcher.claim_one") else mail_slots + webhook_slots
         lease_s = LATE_S if buggify("dispatcher.short_lease") else self.lease_s
         self._claim_now = False  # a wake-up from here on may be too late for this claim
-        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)
+        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurrency_limits)
         if buggify("dispatcher.late_answer"):
             await asyncio.sleep(LATE_S)
         claimed = self._drop_repeated_claims(claimed)
@@ -212,15 +213,15 @@ class Dispatcher:
                 self._pause_s = 0.0
             await self._gauges.update(now_ms, self.breakers)
         finally:
-            # Neither started nor ended: there was an error above.
+            # After an error above, some claims were neither started nor finished.
             self._requeue_unprepared(
                 [claim for claim in claimed if self._sending.get(claim.notice.id, self) is None]
             )
         external_count = sum(claim.notice.is_external for claim in claimed)
         claim_again = (
             len(claimed) == limit
-            or 0 < mails <= len(claimed) - external_count
-            or 0 < webhooks <= external_count
+            or 0 < mail_slots <= len(claimed) - external_count
+            or 0 < webhook_slots <= external_count
         )
         # Otherwise nothing is due until something happens. Only a rate limit allows more as time passes.
         self._claim_now |= claim_again or (self.breakers is not None and self.breakers.mail_rate_per_s > 0)
@@ -484,11 +485,11 @@ class Dispatcher:
         """Wait up to `limits.DRAIN_MAX_S` for running sends, and record their results."""
         sending = [task for task in self._sending.values() if task is not None]
         if sending:
-            _, late = await asyncio.wait(sending, timeout=limits.DRAIN_MAX_S)
-            for task in late:
+            _, unfinished = await asyncio.wait(sending, timeout=limits.DRAIN_MAX_S)
+            for task in unfinished:
                 task.cancel()
-            if late:
-                await asyncio.wait(late)
+            if unfinished:
+                await asyncio.wait(unfinished)
         try:
             await self.flush()
         except PortError as error:

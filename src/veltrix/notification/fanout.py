@@ -84,7 +84,7 @@ class FanOuts:
 
     async def _process_page(self, job: FanOut) -> None:
         # Read the job's fact, which is the first one after `seq - 1`.
-        facts = await self.queries.facts(job.partition, job.seq - 1, 1)
+        facts = await self.queries.facts(job.partition, after_seq=job.seq - 1, limit=1)
         if not facts or facts[0].seq != job.seq:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
         numbered_fact = facts[0]

@@ -77,12 +77,12 @@ class NoticeData:
     - `registration`: the version of the registration that concerns this recipient.
     - `person`: the decrypted `payload`.
     - `names`: the names of other people whom the message mentions, by key id.
-    - `giver`: the key id of the person who registered the recipient or transferred the ticket.
-    - `earlier`: an earlier registration of the same contact for the same event.
+    - `giver_key_id`: the key id of the person who registered the recipient or transferred the ticket.
+    - `earlier_registration`: an earlier registration of the same contact for the same event.
     - `previous_holder`: set if the recipient transferred the tickets and keeps the order.
-    - `rebooked`: set if the recipient's order has moved to another occurrence.
+    - `rebooked_buyer`: set if the recipient's order has moved to another occurrence.
     - `pass_is_gone`: the recipient no longer has the pass that they booked with.
-    - `skipped`: how many ticket numbers were skipped by restores.
+    - `skipped_ticket_numbers`: how many ticket numbers were skipped by restores.
     """
 
     notice: Notice
@@ -148,8 +148,8 @@ class NoticeEvents:
     async def get(self, event: str) -> Event | None:
         """The event, or None if the ledger has none of that id."""
         cached = self._cache.get(event)
-        is_read = event in self._skipped
-        if cached is not None and is_read and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
+        was_loaded = event in self._skipped
+        if cached is not None and was_loaded and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
             return cached[0]
         view = await self.queries.event(event)
         if view is None:
@@ -186,7 +186,7 @@ class _Encrypted:
     """The payloads of other people whom the message names."""
     giver: str = ""
     contact: str = ""
-    """The key id of the contact before a ticket transfer, if that differs from `giver`."""
+    """The key id of the contact before a ticket transfer, if that differs from `giver_key_id`."""
     previous_holder: BuyerContact | None = None
     rebooked: BuyerContact | None = None
     successors: Mapping[str, EncryptedPayload] = field(default_factory=dict)
@@ -246,7 +246,9 @@ class NoticeDataLoader:
         return loaded
 
     async def _drop_withheld(self, notices: Sequence[Notice], loaded: list[_Encrypted | NoMessage]) -> None:
-        """Suppress, in `loaded`, the receipts that the registration service has withheld."""
+        """Mark as suppressed, in `loaded`, the receipts that were withheld for a recipient's daily mail
+        limit.
+        """
         if self.withheld is None:
             return
         by_organizer: dict[str, dict[int, str]] = {}
@@ -283,9 +285,10 @@ class NoticeDataLoader:
         return holder is None or not same_email(holder.email, recipient.email)
 
     async def _find_earlier(self, loaded: Sequence[NoticeData]) -> None:
-        """Set `earlier` for contacts who had registered before.
+        """Set `earlier_registration` for contacts who had registered before.
 
-        This is done at sending time, because the planner runs while people register.
+        The lookup happens at sending time, because during planning it would compete with incoming
+        registrations.
         """
         first_mails = [
             data for data in loaded if is_first_mail(data.fact) and data.payload is data.registration.box
@@ -311,10 +314,12 @@ class NoticeDataLoader:
         """Find the present payloads of people whose keys were replaced, because answers were deleted or
         another person in their data was erased. Adds the new keys to `keys`."""
         lost = [payload for payload in (data.payload, *data.others) if payload.key_id not in keys]
-        present = await self.queries.registration(notice.registration) if lost else None
-        if present is None:
+        current_registration = await self.queries.registration(notice.registration) if lost else None
+        if current_registration is None:
             return data
-        successors = {payload.key_id: _successor(payload, data, present) or payload for payload in lost}
+        successors = {
+            payload.key_id: _successor(payload, data, current_registration) or payload for payload in lost
+        }
         keys |= await self.vault.keys([payload.key_id for payload in successors.values()])
         return replace(data, successors=successors)
 
@@ -343,14 +348,14 @@ class NoticeDataLoader:
         facts: dict[tuple[int, int], NumberedFact] = {}
         ordered = sorted(positions)
         while ordered:
-            partition, first = ordered[0]
+            partition, first_seq = ordered[0]
             span = [
                 position
                 for position in ordered
-                if position[0] == partition and position[1] < first + limits.NOTICE_CLAIM_MAX
+                if position[0] == partition and position[1] < first_seq + limits.NOTICE_CLAIM_MAX
             ]
-            last = span[-1][1]
-            for numbered in await self.queries.facts(partition, first - 1, last - first + 1):
+            last_seq = span[-1][1]
+            for numbered in await self.queries.facts(partition, first_seq - 1, last_seq - first_seq + 1):
                 facts[partition, numbered.seq] = numbered
             ordered = ordered[len(span) :]
         return facts
@@ -434,7 +439,7 @@ class NoticeDataLoader:
         self, notice: Notice, numbered: NumberedFact, buyers: Sequence[Buyer]
     ) -> _Encrypted | NoMessage:
         fact = numbered.fact
-        assert fact.registration is not None, "it has previous holders"
+        assert fact.registration is not None, "a fact with previous holders has a registration"
         event = await self.events.get(fact.event)
         if event is None:
             return _retry_later(f"event {fact.event} cannot be read")
@@ -490,7 +495,7 @@ class NoticeDataLoader:
         fact = numbered.fact
         if fact.kind is FactKind.REGISTRATION_RECEIVED:  # it follows the fact about the giver
             # Read the preceding fact, which is the first one after `seq - 2`.
-            facts = await self.queries.facts(numbered.partition, numbered.seq - 2, 1)
+            facts = await self.queries.facts(numbered.partition, after_seq=numbered.seq - 2, limit=1)
             if not facts or facts[0].seq != numbered.seq - 1:
                 return None, None
             fact = facts[0].fact
@@ -557,23 +562,29 @@ def _payload_of(registration: Registration, person: str) -> EncryptedPayload | N
     )
 
 
-def _successor(payload: EncryptedPayload, data: _Encrypted, present: Registration) -> EncryptedPayload | None:
+def _successor(
+    payload: EncryptedPayload, data: _Encrypted, current_registration: Registration
+) -> EncryptedPayload | None:
     """Return the payload in the current registration that belongs to the same person as `payload`."""
-    if old := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
-        guest = old.number, old.person or old.holder
+    if original_ticket := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
+        holder_identity = original_ticket.number, original_ticket.person or original_ticket.holder
         return next(
             (
                 ticket.box
-                for ticket in present.seats
-                if (ticket.number, ticket.person or ticket.holder) == guest
+                for ticket in current_registration.seats
+                if (ticket.number, ticket.person or ticket.holder) == holder_identity
             ),
             None,
         )
     owner = data.previous_holder or data.registration
     if payload not in (data.payload, owner.box):
         return None
-    payloads = {former.person: former.box for former in present.former_holders or ()}
-    return present.box if present.person == owner.person else payloads.get(owner.person)
+    payloads = {former.person: former.box for former in current_registration.former_holders or ()}
+    return (
+        current_registration.box
+        if current_registration.person == owner.person
+        else payloads.get(owner.person)
+    )
 
 
 def _decrypt_notice_data(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> NoticeData | NoMessage:
@@ -681,7 +692,8 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return _why_not_due(numbered, registration)
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
         return f"the registration is {registration.status}"
-    if kind.spec.for_payer and registration.account is UNSET:  # facts of rules 10 and earlier name no payer
+    # orders up to rules version 10 store no payer
+    if kind.spec.for_payer and registration.account is UNSET:
         own, overall = holder_statement([(event, registration)]), statement_of(event, registration)
         has_own_part = own.refunds or own.refundable_minor or own.fee_minor
         if not has_own_part and any(line.by_previous_holder for line in overall.payments):
@@ -718,14 +730,14 @@ def _is_next_reminder_due(reminder: NumberedFact, event: Event, now_ms: int) -> 
     return any(reminder.log_time_ms < due_ms < until_ms for due_ms in event.spec.reminders_ms())
 
 
-def _why_not_requested(held: Fact, registration: Registration, event: Event, now_ms: int) -> str:
+def _why_not_requested(hold_fact: Fact, registration: Registration, event: Event, now_ms: int) -> str:
     """Return why a delayed request for an online payment is no longer needed, or an empty string."""
-    assert held.registration is not None, "it held a registration"
+    assert hold_fact.registration is not None, "a fact about a hold has a registration"
     if not awaits_payment(registration) or event.status is EventStatus.CANCELLED:
         return NOTHING_TO_PAY
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= now_ms:
         return "the time to pay has passed"
-    if any(ticket.addon is UNSET for ticket in registration.seats[len(held.registration.seats) :]):
+    if any(ticket.addon is UNSET for ticket in registration.seats[len(hold_fact.registration.seats) :]):
         return "a ticket was added since, with its own request"
     return ""
 

@@ -240,8 +240,8 @@ class Planner:
         try:
             while not self._stopping:
                 try:
-                    done: set[int] = set()
-                    while await self._plan_next(done):
+                    caught_up: set[int] = set()
+                    while await self._plan_next(caught_up):
                         await self.throttle()
                     backoff.record_success()
                     await self._wait()
@@ -258,15 +258,15 @@ class Planner:
         """Plan one batch of facts of some partition. Return False if there is nothing to do."""
         return await self._plan_next(set())
 
-    async def _plan_next(self, done: set[int]) -> bool:
+    async def _plan_next(self, caught_up: set[int]) -> bool:
         """Plan one batch, and return whether there was one.
 
-        Partitions that have caught up are added to `done`, and skipped until a full batch is waiting.
+        Partitions that have caught up are added to `caught_up`, and skipped until a full batch is waiting.
         """
         for partition in [*self._received, *self._unread]:
             if self._stopping:
                 return False
-            if partition in done and len(self._received.get(partition, ())) < limits.NOTICE_BATCH_MAX:
+            if partition in caught_up and len(self._received.get(partition, ())) < limits.NOTICE_BATCH_MAX:
                 continue  # wait for more facts, to store them in one transaction
             if partition in self._planned_elsewhere and await self._still_planned_elsewhere(partition):
                 self._unread.discard(partition)
@@ -289,7 +289,7 @@ class Planner:
                     self._leave_to_other(partition, error)
                     continue
                 if complete:  # any queued facts arrived during the write
-                    done.add(partition)
+                    caught_up.add(partition)
                 if partition in self._received:  # move it last, so that it does not starve the others
                     self._received[partition] = self._received.pop(partition)
                 return True
@@ -478,8 +478,8 @@ class Planner:
     async def _is_upgraded(self, partition: int) -> bool:
         """Return whether a rollback to release 0.7.0 is no longer possible.
 
-        That release cannot send the changes of a fact, and would send a delayed payment request even after
-        the payment.
+        That release cannot send the extra webhooks for the changes derived from a fact, and would send a
+        delayed payment request even after the payment.
         """
         if partition not in self._upgraded and partition not in self._pinned:
             head = await self.queries.head(partition)
@@ -574,12 +574,14 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
     Mails name the contact to attendees, attendees to the contact, and a previous holder to the new holder. An
     attendee's registrations are found through the `AttributeKey` commands that precede the erasure.
     """
-    attends: dict[str, bool] = {}
+    is_attendee_by_order: dict[str, bool] = {}
     async for decision, _ in history_of(queries, event, person):
         if is_id(REGISTRATION, decision.subject):
-            attends[decision.subject] = attends.get(decision.subject, False) or decision.kind == _ATTRIBUTE
+            is_attendee_by_order[decision.subject] = (
+                is_attendee_by_order.get(decision.subject, False) or decision.kind == _ATTRIBUTE
+            )
     notice_ids: list[str] = []
-    for registration_id, as_attendee in attends.items():
+    for registration_id, as_attendee in is_attendee_by_order.items():
         registration = await queries.registration(registration_id)
         if registration is None:
             continue
@@ -595,11 +597,11 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
         ]
         for related_id in (registration_id, *transferred_ids):
             for notice, status, *_ in await notices.of_registration(related_id):
-                named = notice.kind == NoticeKind.RECEIVED or (
+                names_person = notice.kind == NoticeKind.RECEIVED or (
                     related_id == registration_id
                     and (registration.person == person or (as_attendee and notice.recipient not in guests))
                 )
                 is_sent = status is not NoticeStatus.PENDING and not notice.to_endpoint
-                if named and is_sent and notice.recipient not in unaffected:
+                if names_person and is_sent and notice.recipient not in unaffected:
                     notice_ids.append(notice.id)
     return notice_ids

@@ -48,13 +48,15 @@ class PlanningHorizon:
         none.
         """
         times_ms = [self.clock.now_ms()]
-        positions = [(number, await self.notices.position(number)) for number in range(self.partitions)]
+        positions = [
+            (partition, await self.notices.position(partition)) for partition in range(self.partitions)
+        ]
         # Read the fan-out jobs after the positions, because a job is stored when the position passes its
         # fact.
-        positions += [(job.partition, job.seq - 1) for job in await self.notices.jobs(1)]
+        positions += [(job.partition, job.seq - 1) for job in await self.notices.jobs(limit=1)]
         for partition, after_seq in positions:
-            times_ms += [fact.log_time_ms for fact in await self.queries.facts(partition, after_seq, 1)]
+            times_ms += [fact.log_time_ms for fact in await self.queries.facts(partition, after_seq, limit=1)]
         progress = await self.stores.action_executor.progress()
-        actions = await self.stores.notification_settings.actions(progress.seq, 1)
+        actions = await self.stores.notification_settings.actions(progress.seq, limit=1)
         times_ms += [action.created_ms for action in actions]
         self.planned_ms = min(times_ms)

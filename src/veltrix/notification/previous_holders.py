@@ -44,7 +44,7 @@ async def payers_of_cancelled_event(
         contact = await find_previous_holder(queries, fact, buyer)
         # Look for one registration of this person, from the beginning (cursor -1).
         if contact and not await queries.registrations(
-            Filter(fact.event, statuses, person=contact.person), -1, 1
+            Filter(fact.event, statuses, person=contact.person), after=-1, limit=1
         ):
             kind = NoticeKind.TRANSFERRED_EVENT_CANCELLED
             addressees.append(Addressee(kind, contact.registration, contact.box.key_id, contact.person))

@@ -112,7 +112,7 @@ def _next_state(
     claimed: Claimed, attempt: Attempt, now_ms: int, entropy: Entropy, schedule: Schedule, hold: bool
 ) -> tuple[NoticeStatus, str, int | None]:
     """Return the notice's new status, its detail text, and the time of the next attempt."""
-    if attempt.gone:  # dead like everything that waits for this endpoint, so that one replay sends all of it
+    if attempt.gone:  # marked dead like the endpoint's other notices, so one replay resends them all
         return NoticeStatus.DEAD, disabled_detail(attempt.detail), None
     final = _FINAL.get(attempt.sent)
     if final is not None:

@@ -151,7 +151,7 @@ class NotificationService:
             head = await self._queries.head(partition)
             if head is not None and head.next_seq - 1 > position:
                 return False
-        if await self._notices.jobs(1):
+        if await self._notices.jobs(limit=1):
             return False
         counts = await self._notices.counts()
         return not any(counts.get(status, 0) for status in OPEN)
@@ -166,7 +166,7 @@ async def _wait_or_cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Wait for tasks that were told to stop, and cancel those that are late."""
     if not tasks:
         return
-    _, late = await asyncio.wait(tasks, timeout=limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
-    for task in late:
+    _, unfinished = await asyncio.wait(tasks, timeout=limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
+    for task in unfinished:
         task.cancel()
     await asyncio.gather(*tasks, return_exceptions=True)

@@ -18,8 +18,8 @@ class SharedClock:
     reclaim notices that others are still sending. Await `synchronize` before reading the time. Between
     synchronizations, time advances by the local monotonic clock.
 
-    `set_back` means that stored times may lie in the future. It is true at startup and after the store's
-    clock was moved back, until the caller corrects those times and resets it.
+    `needs_time_correction` means that stored times may lie in the future. It is true at startup and after the
+    store's clock was moved back, until the caller corrects those times and resets it.
     """
 
     local_clock: Clock

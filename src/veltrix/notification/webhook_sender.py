@@ -156,7 +156,7 @@ class WebhookSender:
             return None
         expected = AdminActionKind.WEBHOOK, notice.recipient
         # Read the notice's admin action, which is the first one after `seq - 1`.
-        for action in await self.endpoints.notification_settings.actions(notice.seq - 1, 1):
+        for action in await self.endpoints.notification_settings.actions(after_seq=notice.seq - 1, limit=1):
             if (action.kind, action.target) == expected:
                 return msgspec.json.decode(action.payload, type=RecordChange)
         return None

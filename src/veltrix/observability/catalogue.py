@@ -27,6 +27,7 @@ from veltrix.ports.notification.notices import NoticeStatus
 
 __all__ = ["CATALOGUE", "FINE_S", "MINUTES_S", "OWN_METRICS", "Metric", "Type"]
 
+# The names of the metric groups, which are the headings of the reference.
 HTTP: Final = "HTTP"
 ACCEPT: Final = "Accepting commands"
 WAIT: Final = "Waiting for decisions"

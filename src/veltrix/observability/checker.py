@@ -88,6 +88,7 @@ def describe_regressions(before: Head, now: Head) -> list[str]:
         ("next fact", before.next_seq, now.next_seq),
         ("published facts", before.relayed_seq, now.relayed_seq),
     ]
+    # From this rules version on, a clock correction may move log time backwards.
     if now.rules_version < Since.TIME_CORRECTION:
         numbers.append(("log time", before.log_time_ms, now.log_time_ms))
     violations = [f"the term went from {before.term} back to {now.term}"] if now.term < before.term else []
@@ -144,7 +145,7 @@ class Checker:
 
     async def round(self) -> None:
         """Run one round of checks."""
-        recent: set[str] = set()
+        recent_events: set[str] = set()
         unplanned: dict[int, int] = {}
         limit = max(1, limits.CHECK_NOTICES // self.partitions)
         for partition in range(self.partitions):
@@ -158,10 +159,10 @@ class Checker:
             unplanned[partition] = max(0, head.relayed_seq - planned)
             after = max(0, min(planned, head.relayed_seq) - limit)
             facts = await self.queries.facts(partition, after, limit)
-            recent.update(numbered.fact.event for numbered in facts)
+            recent_events.update(numbered.fact.event for numbered in facts)
             await self._check_notices([numbered for numbered in facts if numbered.seq <= planned])
         self.metrics.unplanned(unplanned)
-        await self._check_balances(sorted(recent)[-limits.CHECK_EVENTS :])
+        await self._check_balances(sorted(recent_events)[-limits.CHECK_EVENTS :])
 
     def _check_progress(self, head: Head) -> None:
         before = self._heads.get(head.partition)
@@ -207,23 +208,23 @@ class Checker:
         decided = await self.queries.decision(numbered.command)
         return decided is None or decided[0].rules_version >= limits.NEWEST_RULES
 
-    async def _check_balances(self, recent: Iterable[str]) -> None:
+    async def _check_balances(self, recent_events: Iterable[str]) -> None:
         """Check the seat counts of recently changed events, and of other events in rotation.
 
         The cost grows with the number of seats, so the check pauses in proportion to how many it counted.
         """
         if self.clock.monotonic_s() < self._rests_until_s:
             return
-        counted = 0
-        others = await self.samples.events(self._after, limits.CHECK_EVENTS)
-        self._after = others[-1] if len(others) == limits.CHECK_EVENTS else ""
-        for event in dict.fromkeys([*recent, *others]):
+        seats_counted = 0
+        next_events = await self.samples.events(self._after, limits.CHECK_EVENTS)
+        self._after = next_events[-1] if len(next_events) == limits.CHECK_EVENTS else ""
+        for event in dict.fromkeys([*recent_events, *next_events]):
             balance = await self.samples.balance(event)
             if balance is not None:
-                counted += sum(balance.seats.values())
+                seats_counted += sum(balance.seats.values())
                 self._report("pools_balance", describe_unbalanced_pools(balance), event=event)
                 self._report("pools_within_capacity", describe_overfull_pools(balance), event=event)
-        self._rests_until_s = self.clock.monotonic_s() + counted / limits.CHECK_SEATS_PER_S
+        self._rests_until_s = self.clock.monotonic_s() + seats_counted / limits.CHECK_SEATS_PER_S
 
     def _report(self, invariant: str, violations: list[str], **location: str | int) -> None:
         """Count a check, and log each violation once."""

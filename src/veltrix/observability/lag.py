@@ -14,7 +14,7 @@ from veltrix.domain import limits
 class Lag:
     """Tracks how long one log partition's oldest unprocessed command has waited.
 
-    `_marks` holds the samples as (end offset of the log, time when that offset was first seen).
+    `_samples` holds the samples as (end offset of the log, time when that offset was first seen).
     """
 
     __slots__ = ("_end", "_marks")
@@ -25,13 +25,15 @@ class Lag:
 
     def seen(self, now_s: float, next_offset: int, end_offset: int) -> float:
         """Add a sample; returns the age of the command at `next_offset` in seconds, 0 if there is none."""
-        marks = self._marks
+        samples = self._marks
         if end_offset > self._end:
-            marks.append((end_offset, now_s))
+            samples.append((end_offset, now_s))
             self._end = end_offset
-        while marks and marks[0][0] <= next_offset:
-            marks.popleft()
-        if len(marks) > limits.LAG_MARKS_MAX:  # after many minutes, every other sample is enough
-            kept = [mark for index, mark in enumerate(marks) if index % 2 == 0 or index == len(marks) - 1]
-            self._marks = marks = deque(kept)
-        return now_s - marks[0][1] if marks and end_offset > next_offset else 0.0
+        while samples and samples[0][0] <= next_offset:
+            samples.popleft()
+        if len(samples) > limits.LAG_MARKS_MAX:  # after many minutes, every other sample is enough
+            kept = [
+                sample for index, sample in enumerate(samples) if index % 2 == 0 or index == len(samples) - 1
+            ]
+            self._marks = samples = deque(kept)
+        return now_s - samples[0][1] if samples and end_offset > next_offset else 0.0

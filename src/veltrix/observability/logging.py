@@ -86,11 +86,9 @@ class Logger:
             fields.setdefault("exc_info", True)
             self._write(ERROR, message, fields)
 
-    def trouble(self, message: str, /, least_s: float, most_s: float) -> Backoff:
-        """Return a backoff that logs failures as `message`, with delays from `least_s` to `most_s`
-        seconds.
-        """
-        return Backoff(self, message, least_s, most_s)
+    def trouble(self, message: str, /, min_delay_s: float, max_delay_s: float) -> Backoff:
+        """Return an exponential backoff that logs failures as `message`."""
+        return Backoff(self, message, min_delay_s, max_delay_s)
 
     def enabled(self, level: int) -> bool:
         """Whether a level is logged; use it before computing expensive fields."""
@@ -108,11 +106,11 @@ class Backoff:
 
     __slots__ = ("_least_s", "_log", "_message", "_most_s", "_tries")
 
-    def __init__(self, log: Logger, message: str, least_s: float, most_s: float) -> None:
+    def __init__(self, log: Logger, message: str, min_delay_s: float, max_delay_s: float) -> None:
         self._log = log
         self._message = message
-        self._least_s = least_s
-        self._most_s = most_s
+        self._least_s = min_delay_s
+        self._most_s = max_delay_s
         self._tries = 0
 
     def record_failure(self, error: Exception, **fields: Any) -> float:
@@ -160,8 +158,8 @@ def captured(level: int = DEBUG) -> Iterator[list[Fields]]:
     lines: list[Fields] = []
     before = _State.level, _State.sink
 
-    def collect(of_level: int, entry: Fields) -> None:
-        lines.append({"level": logging.getLevelName(of_level).lower(), **entry})
+    def collect(entry_level: int, entry: Fields) -> None:
+        lines.append({"level": logging.getLevelName(entry_level).lower(), **entry})
 
     _State.level, _State.sink = level, collect
     try:

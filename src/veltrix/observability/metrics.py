@@ -162,14 +162,14 @@ class EngineMetrics:
         """A call failed, or the outcome of its commit is unknown."""
         self._calls_failed.child("unknown" if unknown else "unavailable").add()
 
-    def pool(self, database: str, read: Callable[[], PoolFigures], most: int) -> None:
+    def pool(self, database: str, read: Callable[[], PoolFigures], maximum: int) -> None:
         """Register the connection pool of a database."""
         in_use, idle = (self._connections.child(database, state) for state in ("in_use", "idle"))
         self._readings.number(in_use, lambda: read().in_use)
         self._readings.number(idle, lambda: read().idle)
         self._readings.number(self._pool_waiting.child(database), lambda: read().waiting)
         self._readings.number(self._failovers.child(database), lambda: read().failovers)
-        self.bound(f"postgres_pool_{database}", lambda: read().in_use, most)
+        self.bound(f"postgres_pool_{database}", lambda: read().in_use, maximum)
 
     # -- Kafka and etcd --------------------------------------------------------------------------
     def kafka_client(self, client: str, figures: ClientFigures) -> None:
@@ -240,24 +240,24 @@ class EngineMetrics:
 
         self._readings.table(self._problems, counts)
 
-    def bound(self, name: str, used: Callable[[], float], most: float | Callable[[], float]) -> None:
+    def bound(self, name: str, used: Callable[[], float], maximum: float | Callable[[], float]) -> None:
         """Register the use and the maximum of a limited resource."""
         self._readings.number(self._bound_used.child(name), used)
-        if callable(most):
-            self._readings.number(self._bound_max.child(name), most)
+        if callable(maximum):
+            self._readings.number(self._bound_max.child(name), maximum)
         else:
-            self._bound_max.child(name).set(most)
+            self._bound_max.child(name).set(maximum)
 
-    def lines(self, counted: Callable[[], Mapping[str, int]]) -> None:
+    def lines(self, read_counts: Callable[[], Mapping[str, int]]) -> None:
         """Register the number of log lines by level."""
         self._readings.table(
-            self._log_lines, lambda: {(level,): float(count) for level, count in counted().items()}
+            self._log_lines, lambda: {(level,): float(count) for level, count in read_counts().items()}
         )
 
-    def spans(self, counted: Callable[[], tuple[int, int]]) -> None:
+    def spans(self, read_counts: Callable[[], tuple[int, int]]) -> None:
         """Register the number of recorded and dropped spans."""
-        self._readings.number(self._spans.child("recorded"), lambda: counted()[0])
-        self._readings.number(self._spans.child("dropped"), lambda: counted()[1])
+        self._readings.number(self._spans.child("recorded"), lambda: read_counts()[0])
+        self._readings.number(self._spans.child("dropped"), lambda: read_counts()[1])
 
 
 class Metrics(EngineMetrics):
@@ -376,19 +376,19 @@ class Metrics(EngineMetrics):
     def answered(self, route: str, method: str, status: int, seconds: float) -> None:
         """A request was answered; `route` is the path's template."""
         key = (route, method, status // 100)
-        pair = self._request_metrics.get(key)
-        if pair is None:
+        counter_and_histogram = self._request_metrics.get(key)
+        if counter_and_histogram is None:
             self._requests.child(
                 route, method, "5xx"
             )  # export 0 first, so that a rate sees the first failure
-            pair = (
+            counter_and_histogram = (
                 self._requests.child(route, method, f"{status // 100}xx"),
                 self._request_seconds.child(route, method),
             )
             if len(self._request_metrics) < 10_000:
-                self._request_metrics[key] = pair
-        pair[0].value += 1.0
-        pair[1].observe(seconds)
+                self._request_metrics[key] = counter_and_histogram
+        counter_and_histogram[0].value += 1.0
+        counter_and_histogram[1].observe(seconds)
 
     def page_sent(self, outcome: str) -> None:
         self._pages.child(outcome).add()

@@ -31,6 +31,7 @@ from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
 
 Row = tuple[str, tuple[object, ...]]
+"""A row of the ledger: its table's name and its column values."""
 Step = Callable[[str, int, int], None]
 """A progress callback, called with the name of the current phase, the amount done and the total."""
 OnFact = Callable[[NumberedFact], None]
@@ -136,20 +137,20 @@ async def _replay_and_compare(
     report = AuditReport()
     replayed = MemoryLedger(clock=_NoClock())
     # Offsets start above 0 only in a log that has replaced a lost one.
-    if first := first_offset(log.identity.generation):
+    if start_offset := first_offset(log.identity.generation):
         try:
             report.before_checkpoint = await rebuild_checkpoint(ledger, replayed, log.identity, on_fact)
         except (Rejected, WireError, LookupError) as error:
             return AuditReport(reason=f"the decisions and facts from before this log are damaged: {error!r}")
     row = await anext(stored_rows, None)
-    heads: list[Row] = []
+    partition_rows: list[Row] = []
     while row is not None and row[0] == "partitions":
-        heads.append(row)
+        partition_rows.append(row)
         row = await anext(stored_rows, None)
     # Column 0 of a `partitions` row is the partition, and column 2 its next offset.
-    ends = {_int(values[0]): _int(values[2]) for _, values in heads}
-    total = sum(ends.values()) - first * len(ends)
-    for partition, end in ends.items():
+    end_offsets = {_int(values[0]): _int(values[2]) for _, values in partition_rows}
+    total = sum(end_offsets.values()) - start_offset * len(end_offsets)
+    for partition, end in end_offsets.items():
         quarantined = await ledger.quarantined(partition)
         report.quarantined += sum(offset < end for offset in quarantined)
         await _replay(
@@ -158,14 +159,14 @@ async def _replay_and_compare(
             partition,
             end,
             quarantined,
-            _replay_progress(step, report.commands - first, total),
+            _replay_progress(step, report.commands - start_offset, total),
             on_fact,
         )
-        report.commands += end - first
-    report.partitions = len(ends)
+        report.commands += end - start_offset
+    report.partitions = len(end_offsets)
     replayed_rows = replayed.own_rows()
-    for head in heads:
-        if not _compare(report, head, next(replayed_rows, None)):
+    for partition_row in partition_rows:
+        if not _compare(report, partition_row, next(replayed_rows, None)):
             return report
     await _compare_all(report, row, stored_rows, replayed_rows, replayed.row_count(), step)
     return report

@@ -106,7 +106,7 @@ class BuiltInTexts:
         return self._text_of("transfer.{}.j2", language, values, _TRANSFER)
 
     def _text_of(
-        self, path: str, language: str, values: Mapping[str, Any], personal: tuple[str, ...]
+        self, path: str, language: str, values: Mapping[str, Any], blank_names: tuple[str, ...]
     ) -> MailText:
         """Render a template with blanks, using the cache, and then fill in the event's values."""
         event_values = {name: value for name, value in values.items() if value and name in _EVENT_VALUES}
@@ -116,7 +116,7 @@ class BuiltInTexts:
         if rendered is None:
             if len(self._rendered) >= _RENDERED_MAX:
                 self._rendered.clear()
-            template_values |= _blanks((*event_values, *personal))
+            template_values |= _blanks((*event_values, *blank_names))
             rendered = self._rendered[key] = render_template(path, "notice.{}.j2", language, template_values)
         subject, plain, html = rendered
         escaped = {name: escape(value) for name, value in event_values.items()}

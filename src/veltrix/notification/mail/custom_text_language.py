@@ -150,7 +150,7 @@ class _Checker:
     def check(self, tree: nodes.Template) -> None:
         """Raise `TemplateFault` if the template uses unsupported syntax or is too expensive."""
         self._longest_literal = max((len(str(node.value)) for node in tree.find_all(nodes.Const)), default=0)
-        self._check_body(tree.body, 1, 1)
+        self._check_body(tree.body, times=1, depth=1)
 
     def _fault(self, node: nodes.Node, code: str, **params: object) -> TemplateFault:
         return TemplateFault(self._field, code, line=node.lineno, **params)
@@ -189,8 +189,12 @@ class _Checker:
             return len(node.items)
         if isinstance(node, nodes.Call) and isinstance(node.node, nodes.Name) and node.node.name == "range":
             numbers = [argument.value for argument in node.args if isinstance(argument, nodes.Const)]
-            plain = not node.kwargs and node.dyn_args is None and node.dyn_kwargs is None
-            if plain and len(numbers) == len(node.args) and all(type(number) is int for number in numbers):
+            only_positional = not node.kwargs and node.dyn_args is None and node.dyn_kwargs is None
+            if (
+                only_positional
+                and len(numbers) == len(node.args)
+                and all(type(number) is int for number in numbers)
+            ):
                 try:
                     return len(range(*numbers))
                 except OverflowError:

@@ -37,8 +37,8 @@ from veltrix.ports.notification.settings import NoticeTemplate, NotificationSett
 
 _log = get_logger("notification")
 
-# As in the first release, the built-in texts in these languages take precedence over an organizer's text in
-# another language. Readers of all other languages get the organizer's text.
+# A recipient who reads one of these languages gets the built-in text rather than an organizer's text in
+# another language, as in release 0.1. All other recipients get the organizer's text.
 _BUILT_IN_FIRST: Final = ("en", "de")
 _ORGANIZERS_MAX: Final = 1_000
 _COMPILED_MAX: Final = 256
@@ -302,29 +302,29 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
     """
     for status in (kind.spec.status,) if kind.spec.status else _SAMPLE_STATUSES:
         for single in (False, True):
-            for full in (True, False):
+            for has_optional_values in (True, False):
                 yield {
-                    "title": "Conference" * (20 if full else 1),
-                    "venue": "Town hall" if full else "",
-                    "join_url": "https://meet.example.org/conference" if full else "",
+                    "title": "Conference" * (20 if has_optional_values else 1),
+                    "venue": "Town hall" if has_optional_values else "",
+                    "join_url": "https://meet.example.org/conference" if has_optional_values else "",
                     "when": "Saturday, 1 May 2027, 10:00–18:00",
                     "zone": "Europe/Berlin, UTC+02:00",
                     "date": "2027-05-01",
                     "time": "10:00",
                     "end_date": "2027-05-01",
                     "end_time": "18:00",
-                    "moved_from": "Friday 30 April, 10:00" if full else "",
-                    "change": "New place: Town hall" if full else "",
-                    "change_instead": "Instead of Library" if full else "",
-                    "change_note": "It is next door." if full else "",
-                    "reduced": full,
-                    "draw_time": "Friday 12 March, 18:00" if full else "",
-                    "commitment": "5e" * 32 if full else "",
-                    "entries": "48,120" if full else "",
+                    "moved_from": "Friday 30 April, 10:00" if has_optional_values else "",
+                    "change": "New place: Town hall" if has_optional_values else "",
+                    "change_instead": "Instead of Library" if has_optional_values else "",
+                    "change_note": "It is next door." if has_optional_values else "",
+                    "reduced": has_optional_values,
+                    "draw_time": "Friday 12 March, 18:00" if has_optional_values else "",
+                    "commitment": "5e" * 32 if has_optional_values else "",
+                    "entries": "48,120" if has_optional_values else "",
                     "status": status.value,
-                    "addon": "Workshop" if full else "",
-                    "addon_status": "waiting" if full else "",
-                    **dict.fromkeys(FLAGS, full),
+                    "addon": "Workshop" if has_optional_values else "",
+                    "addon_status": "waiting" if has_optional_values else "",
+                    **dict.fromkeys(FLAGS, has_optional_values),
                     "single": single,
                 }
 

@@ -44,7 +44,8 @@ _CALENDAR_PART: Final = re.compile(
 def notice_for_direct_mail(action: AdminAction, channel: str) -> Notice:
     """Create the notice for a direct mail.
 
-    The notice's `seq` refers to the action, whose `target` holds the mail's kind.
+    The notice's `seq` is the action's number. The action's `target` holds the mail's kind, and its filter
+    `wanted` names the thread: the order whose mails must be sent in sequence.
     """
     lifetime_s = spec_of(action.target).lifetime_s
     return Notice(
@@ -84,7 +85,7 @@ async def open_direct_mail(
 ) -> Mail | NoMessage:
     """Return a notice's decrypted mail, or a `NoMessage` with the reason why it cannot be sent."""
     # Read the notice's action, which is the first one after `seq - 1`.
-    actions = await notification_settings.actions(notice.seq - 1, 1)
+    actions = await notification_settings.actions(after_seq=notice.seq - 1, limit=1)
     if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.DIRECT_MAIL:
         return UNREADABLE
     if not actions[0].payload:
@@ -107,8 +108,8 @@ def with_sender(mail: Mail, sender: str) -> Mail:
     """
     head, _, body = mail.content.partition(b"\r\n\r\n")
     address = sender.encode()
-    head = _FROM.sub(lambda match: match[1] + address, head + b"\r\n", 1)
-    head = _MESSAGE_ID.sub(lambda match: match[1] + address.rpartition(b"@")[2], head, 1)
+    head = _FROM.sub(lambda match: match[1] + address, head + b"\r\n", count=1)
+    head = _MESSAGE_ID.sub(lambda match: match[1] + address.rpartition(b"@")[2], head, count=1)
     body = _CALENDAR_PART.sub(
         lambda part: part[1] + base64_lines(with_organizer(b64decode(part[2]), sender)).encode(), body
     )

@@ -123,7 +123,7 @@ class MailSender:
         )
 
     def _build_message(
-        self, content: _Content, account: MailAccount | None, address: str
+        self, content: _Content, account: MailAccount | None, address_hash: str
     ) -> PreparedMessage | NoMessage:
         if isinstance(content, NoticeData):
             content = self._render(content, account.sender if account else "")
@@ -132,7 +132,7 @@ class MailSender:
         if isinstance(content, NoMessage):
             return content
         content.content = f"{NOTICE_HEADER}: {content.notice}\r\n".encode() + content.content
-        return PreparedMessage(partial(self._send, content, account), address)
+        return PreparedMessage(partial(self._send, content, account), address_hash)
 
     def _send(self, mail: Mail, account: MailAccount | None) -> Awaitable[Attempt]:
         router = self.stores.router
@@ -169,7 +169,7 @@ class MailSender:
             return NoMessage(NoticeStatus.DEAD, f"no mail can be written: {type(error).__name__}")
 
     def _address_hashes(self, notice: Notice, content: _Content) -> list[str]:
-        """Return the hash of the recipient's address, followed by the hashes of its older normalized forms.
+        """Return the hash of the recipient's canonical address, then those of its other stored spellings.
 
         The list is empty for a mandatory direct mail: the recipient requested it, so no suppression applies.
         """
@@ -189,13 +189,15 @@ class MailSender:
             [(notice.organizer, address) for address in addresses]
             for notice, addresses in zip(notices, hashes, strict=True)
         ]
-        current = sorted({pairs[0] for pairs in pairs_per_notice if pairs})
+        canonical_pairs = sorted({pairs[0] for pairs in pairs_per_notice if pairs})
         stores = self.stores
-        if not current:
+        if not canonical_pairs:
             return [None] * len(pairs_per_notice)
-        bounced = await stores.deliveries.bounced(current)
-        older = sorted({pair for pairs in pairs_per_notice for pair in pairs[1:]} - set(current))
-        suppressed = await stores.notification_settings.suppressed([*current, *older])
+        bounced = await stores.deliveries.bounced(canonical_pairs)
+        legacy_pairs = sorted(
+            {pair for pairs in pairs_per_notice for pair in pairs[1:]} - set(canonical_pairs)
+        )
+        suppressed = await stores.notification_settings.suppressed([*canonical_pairs, *legacy_pairs])
         if not bounced and not suppressed:
             return [None] * len(pairs_per_notice)
         return [
@@ -216,8 +218,8 @@ async def _suppressed_categories(
 ) -> frozenset[str]:
     """Return the suppressed mail categories of an address.
 
-    `pairs` holds (organizer, address hash), with the address's current normalized form first. For the older
-    forms, only suppressions with one of the `USER_CHOSEN_REASONS` count.
+    `pairs` holds (organizer, address hash), with the canonical spelling first. For the other spellings, only
+    suppressions with one of the `USER_CHOSEN_REASONS` count.
     """
     categories = set[str]()
     for position, (organizer, address) in enumerate(pairs):

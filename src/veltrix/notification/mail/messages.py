@@ -81,7 +81,7 @@ class MessageTexts:
         store = self._notification_settings
         organizers = {notice.seq: notice.organizer for notice in notices if notice.kind == NoticeKind.MESSAGE}
         for seq, organizer in organizers.items():
-            actions = [] if store is None else await store.actions(seq - 1, 1)
+            actions = [] if store is None else await store.actions(after_seq=seq - 1, limit=1)
             exists = actions and actions[0].seq == seq and actions[0].kind is AdminActionKind.MESSAGE
             payload = actions[0].payload if exists else b""
             message = self._by_seq.pop(seq, None)

@@ -67,8 +67,8 @@ def measure_lines(text: str) -> Encoded:
 
 def _reserve_soft_break(value: Encoded) -> Encoded:
     """Leaves space for a soft break at the end, because the encoder may fill the last line completely."""
-    text, first, last = value
-    if (first if last is None else last) < LINE_MAX_CHARS:
+    text, first_length, last_length = value
+    if (first_length if last_length is None else last_length) < LINE_MAX_CHARS:
         return value
     # Keep a final escape sequence (`=XX`) in one piece.
     split_at = -3 if text[-3] == "=" else -1
@@ -111,17 +111,17 @@ class EncodedTemplate:
 
     def fill(self, values: Mapping[str, Encoded]) -> str:
         """The text with every blank filled. Raises `KeyError` for a blank without a value, which is a bug."""
-        text, first, last = self._begin
+        text, first_length, last_length = self._begin
         out = [text]
-        column = first if last is None else last
+        column = first_length if last_length is None else last_length
         for name, literal in self._rest:
-            for text, first, last in (values[name], literal):
+            for text, first_length, last_length in (values[name], literal):
                 if text:
-                    if column and column + first >= LINE_MAX_CHARS:
+                    if column and column + first_length >= LINE_MAX_CHARS:
                         out.append(SOFT_BREAK)
                         column = 0
                     out.append(text)
-                    column = column + first if last is None else last
+                    column = column + first_length if last_length is None else last_length
         return "".join(out)
 
 

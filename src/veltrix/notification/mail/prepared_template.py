@@ -3,7 +3,7 @@
 Preparing a template renders the text with blanks (placeholders) for personal values and builds the calendar
 file, in a few milliseconds. Filling in a recipient's values takes about 50 microseconds.
 
-In fields and template variables, `seats` is the ticket list, `by_card` and `has_card` refer to a pass for
+In template variables, `seats` is the ticket list, `by_card` and `has_card` refer to a pass for
 several visits, and a date is one occurrence of a series. The "event card" is unrelated to passes: it is the
 box that shows the event's time and venue.
 """
@@ -70,13 +70,13 @@ _IN_CALENDAR: Final = frozenset({_CONFIRMED, RegistrationStatus.CANCELLED})
 class Details(NamedTuple):
     """Optional template inputs about add-ons, payment and other people.
 
-    - `linked`: the recipient is an attendee with a link to their ticket.
+    - `has_ticket_link`: the recipient is an attendee with a link to their ticket.
     - `addon`, `addon_status`: the ticket type and status of the add-on that the notice is about.
     - `has_giver`: it is known who registered the recipient or transferred the ticket.
     - `by_transfer`, `by_online`: the payment method.
     - `has_earlier`: the recipient had registered for the event before.
-    - `practises`: the registration was made in test mode.
-    - `renewed`: the recipient's ticket got a new code.
+    - `is_test_mode`: the registration was made in test mode.
+    - `has_new_code`: the recipient's ticket got a new code.
     """
 
     linked: bool = False
@@ -97,16 +97,17 @@ _NO_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHI
 class Variant(NamedTuple):
     """The inputs of a prepared template besides the event; part of its cache key.
 
-    - `single`: the recipient is an attendee, not the contact.
+    - `is_attendee`: the recipient is an attendee, not the contact.
     - `today_ms`: dates far from this time are shown with their year.
     - `moved_from`: the local start time before the date was moved.
-    - `by_card`: the date was booked with a pass. With `visit_back`, the pass regains the visit.
-    - `for_dates`: the mail only carries an invoice for several dates, and shows none of them.
-    - `with_others`: the date was booked with others, which get no separate mail if their hold ends too.
-    - `instead_of`: the local time of the date that the recipient rebooked from.
+    - `paid_by_pass`: the date was booked with a pass. With `is_visit_returned`, the pass regains the visit.
+    - `is_multi_date_invoice`: the mail only carries an invoice for several dates, and shows none of them.
+    - `is_part_of_booking`: other dates were booked too, and get no separate mail if their hold also ends.
+    - `rebooked_from`: the local time of the date that the recipient rebooked from.
     - `transferred`: the recipient has transferred the tickets, and sees only their order.
     - `amount_label`: the label of the main amount, if any.
-    - `day`: the key of the day that the mail is about. With `reduced`, its cancellation lowered the price.
+    - `day`: the key of the day that the mail is about.
+    - `is_price_reduced`: that day's cancellation lowered the price.
     """
 
     kind: NoticeKind
@@ -137,6 +138,7 @@ class Variant(NamedTuple):
     """Whether a slot's cancellation has left the ticket without a required slot."""
     days_cancelled: bool = False
     lapsed: bool = False
+    """Whether a waitlisted ticket was cancelled because it can no longer be used."""
     moved_slots: tuple[str, ...] = ()
     """The keys of the reader's slots that have moved, and are now at the time of `overlapped_slots`."""
     overlapped_slots: tuple[str, ...] = ()
@@ -228,7 +230,7 @@ class PreparedTemplate:
         self._locale = locale = variant.locale
         self.layout = layout = _layout(variant, custom)
         language = written_language(custom.draft.locale if custom else locale, spec, branding.languages)
-        # The variables of organizers' templates keep their formats.
+        # Regional date and number formats apply only to built-in texts, so custom texts do not change.
         self.language = language if custom else regional(language, branding.region)
         self._text_language = custom.draft.locale if custom else language
         self._event = event
@@ -574,7 +576,6 @@ class PreparedTemplate:
         if balance is not None:
             self._lines.payment(above, balance, personal.notice, pictures)
         if layout.tickets and not layout.codes:
-            # Omit the ticket codes, which the field `ticket` holds.
             tickets = [ticket._replace(ticket="") for ticket in tickets]
             self._lines.tickets(below, tickets, personal.notice, pictures)
         if balance is not None and balance.has_money:

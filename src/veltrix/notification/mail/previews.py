@@ -250,7 +250,13 @@ class TemplatePreviews:
         )
         locale, join_url = locale_of(event, notice.locale), join_url_for(event, order)
         variant = Variant(
-            notice.kind, status_of(notice.kind), False, locale, order.changed_ms, details, join_url=join_url
+            notice.kind,
+            status_of(notice.kind),
+            single=False,
+            locale=locale,
+            today_ms=order.changed_ms,
+            details=details,
+            join_url=join_url,
         )
         try:
             template = PreparedTemplate(self.texts, event, variant, self.sender, custom, seats.branding)
@@ -302,7 +308,12 @@ class TemplatePreviews:
     ) -> PreparedTemplate:
         kind = NoticeKind(draft.kind)
         variant = Variant(
-            kind, status_of(kind), False, locale_of(event, draft.locale), _SAMPLE_TIME_MS, ticket_count=2
+            kind,
+            status_of(kind),
+            single=False,
+            locale=locale_of(event, draft.locale),
+            today_ms=_SAMPLE_TIME_MS,
+            ticket_count=2,
         )
         if kind is NoticeKind.DAY_MOVED:
             variant = variant._replace(moved_from=event.spec.starts_local)

@@ -5,7 +5,7 @@ registration). A `Variant` holds everything that affects the wording, so a templ
 variant and reused for many recipients.
 
 Stored names: `registration.seats` holds tickets and add-ons, `fact.seat` is a ticket number, `spot` a
-reserved seat, and `box` a person's encrypted data. `single` means that the recipient holds a ticket in
+reserved seat, and `box` a person's encrypted data. `is_attendee` means that the recipient holds a ticket in
 somebody else's registration.
 """
 
@@ -134,20 +134,20 @@ class Renderer:
         recipient = mailable_email(person.email)
         if recipient is None:
             raise MailImpossible("invalid e-mail address")
-        single = data.is_for_attendee
+        is_attendee = data.is_for_attendee
         event, asks_for_code = data.event, _asks_for_code(data)
         kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
-        variant = _variant(data, kind, self._locale(event, person.locale), files, single=single)
+        variant = _variant(data, kind, self._locale(event, person.locale), files, single=is_attendee)
         custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.for_dates and not variant.transferred
         tickets = _shown_tickets(data) if shows_tickets else []
         admission_count = sum(ticket.admits for ticket in registration.tickets())
         lines = self._lines(tickets, data, kind)
-        shows_money = kind.spec.layout.seats and not (single or variant.for_dates or asks_for_code)
+        shows_money = kind.spec.layout.seats and not (is_attendee or variant.for_dates or asks_for_code)
         balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
             sender=sender,
-            ticket_count=max(1, len(lines) if single else admission_count),
+            ticket_count=max(1, len(lines) if is_attendee else admission_count),
             amount_label="" if balance is None else balance.main_label,
             pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
@@ -166,10 +166,10 @@ class Renderer:
             name=person.name,
             email=recipient,
             registration=notice.registration,
-            link=self._main_url(data, tickets[0][1] if single else None, template),
+            link=self._main_url(data, tickets[0][1] if is_attendee else None, template),
             deadline_ms=deadline_ms or 0,
             seats=lines,
-            entry=self._calendar_entry(data, tickets[0][1].number if single else None, recipient)
+            entry=self._calendar_entry(data, tickets[0][1].number if is_attendee else None, recipient)
             if template.invite or event.spec.programme
             else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
@@ -321,7 +321,7 @@ class Renderer:
         )
 
     def _calendar_entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
-        # `skipped` keeps the sequence rising after a restore from backup; see `calendar.py`.
+        # Adding the skipped ticket numbers keeps the sequence rising after a restore; see `calendar.py`.
         uid, sequence = data.registration.id, data.seq + data.skipped
         if ticket_number is not None:
             uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
@@ -416,12 +416,14 @@ def _with_day(variant: Variant, data: NoticeData) -> Variant:
     day = day_of(fact, spec)
     if day is None:
         return variant
-    as_moved = day_of(fact, fact.event_after.spec) if fact.event_after else None
-    moved_from = as_moved.moved_from if as_moved and variant.kind is NoticeKind.DAY_MOVED else None
+    day_after_move = day_of(fact, fact.event_after.spec) if fact.event_after else None
+    moved_from = (
+        day_after_move.moved_from if day_after_move and variant.kind is NoticeKind.DAY_MOVED else None
+    )
     return variant._replace(day=day.key, moved_from=moved_from or "", reduced=fact.reason == DAY_REFUND)
 
 
-def _schedule(data: NoticeData, day: str, tickets: Sequence[int]) -> list[ScheduleEntry]:
+def _schedule(data: NoticeData, day: str, ticket_numbers: Sequence[int]) -> list[ScheduleEntry]:
     """Return the days and time slots of the tickets with the given numbers, including cancelled tickets.
 
     A non-empty `day` limits the result to that day. The list is empty if the event has neither days nor
@@ -430,19 +432,21 @@ def _schedule(data: NoticeData, day: str, tickets: Sequence[int]) -> list[Schedu
     spec = data.event.spec
     if not (spec.days or (spec.programme and spec.slot_rows)):
         return []
-    return [entry for entry in party_schedule(spec, data.registration, tickets) if day in ("", entry.day)]
+    return [
+        entry for entry in party_schedule(spec, data.registration, ticket_numbers) if day in ("", entry.day)
+    ]
 
 
 def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[ScheduleEntry]) -> Variant:
     spec, span = as_scheduled(data.event.spec, schedule), slots_span(schedule)
-    moved = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
+    event_after_move = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
     if not variant.day and has_only_cancelled_days(spec):
         span = Day("", spec.starts_local, spec.ends_local)
     return variant._replace(
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         ticket_days=spec.days if spec.days != data.event.spec.days else (),
         span=span,
-        own_moves=schedule_moves(data.event, schedule, moved.version) if moved else (),
+        own_moves=schedule_moves(data.event, schedule, event_after_move.version) if event_after_move else (),
         slot_cancelled=data.fact.reason == SLOT_CANCELLED,
         needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,
@@ -463,17 +467,20 @@ def _has_lost_last_slot(data: NoticeData) -> bool:
 def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[TicketLine]) -> Variant:
     if variant.kind is not NoticeKind.SLOT_MOVED:
         return variant
-    tickets = {line.number for line in lines}
-    spec, registration, rows = data.event.spec, data.registration, only_moved_rows(data.fact)
-    moved = [
+    ticket_numbers = {line.number for line in lines}
+    spec, registration, moved_rows = data.event.spec, data.registration, only_moved_rows(data.fact)
+    moved_tickets = [
         ticket
         for ticket in in_order_of_time(spec, registration.active_tickets())
-        if ticket.slot and row_key_of(ticket.slot) in rows
-        if (ticket.addon.ticket if ticket.addon else ticket.number) in tickets
+        if ticket.slot and row_key_of(ticket.slot) in moved_rows
+        if (ticket.addon.ticket if ticket.addon else ticket.number) in ticket_numbers
     ]
-    overlapped = (slot.key for ticket in moved for slot in overlapping_slots(spec, registration, ticket))
+    overlapped = (
+        slot.key for ticket in moved_tickets for slot in overlapping_slots(spec, registration, ticket)
+    )
     return variant._replace(
-        moved_slots=tuple(ticket.slot for ticket in moved if ticket.slot), overlapped_slots=tuple(overlapped)
+        moved_slots=tuple(ticket.slot for ticket in moved_tickets if ticket.slot),
+        overlapped_slots=tuple(overlapped),
     )
 
 

@@ -113,9 +113,7 @@ class Balance(NamedTuple):
     """The label of `main_minor`, the amount shown first; empty if no amount is highlighted."""
     main_minor: int = 0
     hides_refunds: bool = False
-    """Set in mails about a day that change no price, where a pending refund would be mistaken for a new
-    one.
-    """
+    """Whether to omit pending refunds, which a mail about a moved or cancelled day would seem to announce."""
     fee_label: str = "kept"
     """The label of retained money.
 
@@ -262,8 +260,8 @@ class Lines:
 class TicketLines:
     """Writes the ticket and payment lines for the mails of one prepared template.
 
-    Prices are shown only if `priced`. A ticket that a pass paid for (`by_card`) is not called free. With
-    `itemized`, tickets show numbers, discounts and taxes, as custom templates always have.
+    A ticket that a pass paid for is not labelled as free. With `itemized`, which is set for organizers'
+    custom templates, tickets show their numbers, discounts and taxes.
     """
 
     def __init__(
@@ -443,7 +441,8 @@ class TicketLines:
         )
 
     def _row(self, ticket: TicketLine) -> MailText:
-        # A plain tuple is equal to the `_Row`, and faster to make. Every ticket of every mail needs one.
+        # Look up the cache with a plain tuple of `_Row`'s fields, which is faster to build. `ticket[2:6]` is
+        # the ticket type, price, currency and status label, and `False` stands for `is_addon`.
         key = (
             *ticket[2:6],
             ticket.attendee != "",

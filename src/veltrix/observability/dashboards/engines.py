@@ -27,9 +27,9 @@ def _rate(metric: str, by: str) -> str:
     return f"sum by ({by}) (rate({metric}{{{_INSTANCE_FILTER}}}[$__rate_interval]))"
 
 
-def _quantile(share: float, metric: str, by: str = "le") -> str:
+def _quantile(quantile: float, metric: str, by: str = "le") -> str:
     return (
-        f"histogram_quantile({share}, sum by ({by}) "
+        f"histogram_quantile({quantile}, sum by ({by}) "
         f"(rate({metric}_bucket{{{_INSTANCE_FILTER}}}[$__rate_interval])))"
     )
 

@@ -17,8 +17,8 @@ _OLDEST: Final = " or ".join(f"{metric}{{{_PARTITION_FILTER}}}" for metric in OL
 
 def _quantiles(metric: str) -> list[Query]:
     return [
-        Query(f"histogram_quantile({share}, sum by (le) (rate({metric}_bucket[$__rate_interval])))", name)
-        for share, name in ((0.5, "median"), (0.99, "99 of 100"))
+        Query(f"histogram_quantile({quantile}, sum by (le) (rate({metric}_bucket[$__rate_interval])))", name)
+        for quantile, name in ((0.5, "median"), (0.99, "99 of 100"))
     ]
 
 

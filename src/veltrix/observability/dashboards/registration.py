@@ -27,11 +27,11 @@ _WRITES: Final = 'method=~"POST|PUT|PATCH|DELETE"'
 def _quantiles(metric: str, selectors: str = _INSTANCE) -> list[Query]:
     return [
         Query(
-            f"histogram_quantile({share}, "
+            f"histogram_quantile({quantile}, "
             f"sum by (le) (rate({metric}_bucket{{{selectors}}}[$__rate_interval])))",
             name,
         )
-        for share, name in ((0.5, "median"), (0.99, "99 of 100"))
+        for quantile, name in ((0.5, "median"), (0.99, "99 of 100"))
     ]
 
 

@@ -569,8 +569,8 @@ ENGINES: Final = Group(
             summary="A disk will be full within a day.",
             description="What holds {{ $labels.directory }} of {{ $labels.instance }} fills up.",
         ),
-        _certificate(Severity.WARNING, 21),
-        _certificate(Severity.CRITICAL, 3),
+        _certificate(Severity.WARNING, days=21),
+        _certificate(Severity.CRITICAL, days=3),
     ],
 )
 
