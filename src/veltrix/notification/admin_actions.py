@@ -150,7 +150,8 @@ class AdminActionRunner:
         limit = limits.TICKETS_AGAIN_MAX
         for person in action.addresses:
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person)):
-                for registration in await self.queries.registrations(query, after=-1, limit=limit):
+                # The cursor -1 starts at the first registration.
+                for registration in await self.queries.registrations(query, -1, limit):
                     for addressee in everyone(registration, NoticeKind.TICKETS):
                         if addressee.recipient == person:
                             addressees.setdefault(registration.id, addressee)
