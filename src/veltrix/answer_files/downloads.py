@@ -77,13 +77,13 @@ class AnswerDownloads:
     async def download(self, access: RegistrationAccess, query: Query) -> HttpResponse:
         if "question" not in query:
             raise invalid_query("question", "missing")
-        event, wanted = access.cached_event.event, (query["question"], query.get("seat", ""))
+        event, question_and_ticket = access.cached_event.event, (query["question"], query.get("seat", ""))
         (personal_data,) = await decrypt_registrations(self._ports.vault, [access.registration])
         for file in filter(
             access.may_read, requested_files(event.spec.form, access.registration, personal_data)
         ):
-            is_wanted = (file.question.key, str(file.seat or "")) == wanted
-            if is_wanted and (content := await self._files.read(event.organizer, file.answer)):
+            matches = (file.question.key, str(file.seat or "")) == question_and_ticket
+            if matches and (content := await self._files.read(event.organizer, file.answer)):
                 return HttpResponse(200, content, download_headers(file_name(file.answer)), _BINARY.encode())
         raise Problem("not_found")
 
@@ -99,7 +99,7 @@ class AnswerDownloads:
         problems=("unknown_event",),
     )
     async def summary(self, event: Event) -> AnswerFileSummary:
-        summary = AnswerFileSummary(0, 0, [])
+        summary = AnswerFileSummary(requested=0, received=0, missing=[])
         async for registration, file in active_files(self._ports, event):
             summary.requested += 1
             if file.answer and await self._files.exists(event.organizer, file.answer):
@@ -124,14 +124,14 @@ class AnswerDownloads:
         return StreamingResponse(lambda: self._archive(event), _ZIP.encode(), headers)
 
     async def _archive(self, event: Event) -> AsyncGenerator[bytes, None]:
-        buffer, names = ArchiveBuffer(), Counter[str]()
+        buffer, name_counts = ArchiveBuffer(), Counter[str]()
         with zipfile.ZipFile(buffer, "w") as archive:
             async for _, file in active_files(self._ports, event):
                 if file.answer and (content := await self._files.read(event.organizer, file.answer)):
                     name = f"{file.question.key}/{safe_name(file.person)}"
-                    names[name.casefold()] += 1
+                    name_counts[name.casefold()] += 1
                     extension = file.answer.rpartition(".")[2]
-                    archive.writestr(f"{name} {names[name.casefold()]}.{extension}", content)
+                    archive.writestr(f"{name} {name_counts[name.casefold()]}.{extension}", content)
                     yield buffer.drain()
         yield buffer.drain()
 

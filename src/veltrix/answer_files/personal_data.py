@@ -25,9 +25,9 @@ class AnswerFileData(PersonalDataStore):
         self._files = files
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        """Add the file of each answer that is already in the export.
+        """Add the uploaded file of each answer that is already in the export.
 
-        Beyond a total size, omit the content.
+        Once the total size limit is reached, the remaining files are listed without their content.
         """
         forms = {
             presence.cached_event.event.id: presence.cached_event.event.spec.form
@@ -58,11 +58,11 @@ class AnswerFileData(PersonalDataStore):
     async def erase(self, subject: DataSubject) -> None:
         """Schedule a cleanup check for all files of the person's orders.
 
-        The person's files become unreadable when their key is destroyed. The check keeps other people's
-        files.
+        Destroying the person's key already makes their files unreadable. The cleanup then deletes those
+        files, and keeps the files of other people in the same orders.
         """
-        for file in sorted(await self._files_of(subject)):
-            await self._files.review_soon(subject.organizer, file)
+        for file_id in sorted(await self._files_of(subject)):
+            await self._files.review_soon(subject.organizer, file_id)
 
     async def _files_of(self, subject: DataSubject) -> dict[str, str]:
         """Return the upload tokens in the person's orders, by file id."""

@@ -17,7 +17,7 @@ _RETRY_DELAY_S: Final = 0.1
 class Acceptor:
     """Accepts connections on a listening socket until it is closed.
 
-    `room` returns how many more connections are allowed. At the limit, one connection is accepted per
+    `free_slots` returns how many more connections are allowed. At the limit, one connection is accepted per
     iteration, and is then refused or replaces an idle one.
     """
 
@@ -26,12 +26,12 @@ class Acceptor:
         listener: socket.socket,
         backlog: int,
         new_protocol: Callable[[], asyncio.Protocol],
-        room: Callable[[], int],
+        free_slots: Callable[[], int],
     ) -> None:
         self._listener = listener
         self._backlog = backlog
         self._new_protocol = new_protocol
-        self._room = room
+        self._room = free_slots
         self._loop = asyncio.get_running_loop()
         self._connecting: set[asyncio.Task[None]] = set()
         self._retry: asyncio.TimerHandle | None = None

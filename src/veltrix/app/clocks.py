@@ -38,22 +38,22 @@ def _offset_s() -> float:
 
 @dataclass(slots=True)
 class JumpWatch:
-    """Logs when this machine's clock is set, and calls `jumped`."""
+    """Logs when this machine's clock is set, and calls `on_jump`."""
 
     jumped: Callable[[], None]
     _last_jump: tuple[float, float] | None = None  # when, by the monotonic clock, and by how many seconds
 
     async def run(self, interval_s: float = limits.CLOCK_CHECK_S) -> None:
         """Check the clock every `interval_s` until cancelled."""
-        before_s = _offset_s()
+        previous_offset_s = _offset_s()
         while True:
             await asyncio.sleep(interval_s)
-            now_s = _offset_s()
-            if abs(now_s - before_s) > _JUMP_S:
-                self._last_jump = time.monotonic(), now_s - before_s
-                _log.warning("clock_jumped", by_s=round(now_s - before_s, 1))
+            offset_s = _offset_s()
+            if abs(offset_s - previous_offset_s) > _JUMP_S:
+                self._last_jump = time.monotonic(), offset_s - previous_offset_s
+                _log.warning("clock_jumped", by_s=round(offset_s - previous_offset_s, 1))
                 self.jumped()
-            before_s = now_s
+            previous_offset_s = offset_s
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report a clock jump within the last hour."""
@@ -86,12 +86,12 @@ class ClusterClock(SystemClock):
                 yield Diagnosis("clock", f"the clock of {name} is {difference}, whose time is used", _REMEDY)
 
 
-def majority_offset(clocks: Sequence[int]) -> int:
+def majority_offset(offsets_s: Sequence[int]) -> int:
     """Return the offset that most clocks agree on, in seconds ahead of the ledger's clock.
 
     The ledger's clock also votes, and breaks ties.
     """
-    votes = [0, *clocks]
+    votes = [0, *offsets_s]
     return max(
         votes,
         key=lambda candidate: (sum(abs(vote - candidate) <= _TOLERANCE_S for vote in votes), candidate == 0),
@@ -136,13 +136,13 @@ class ClockComparison:
 
     def _apply_offsets(self, ahead_s: int, ledger_ahead_s: int) -> None:
         clock = self.clock
-        for name, before_s, now_s in (
+        for name, old_offset_s, new_offset_s in (
             ("this machine", clock.ahead_s, ahead_s),
             ("PostgreSQL", clock.ledger_ahead_s, ledger_ahead_s),
         ):
-            if now_s and abs(now_s - before_s) > _TOLERANCE_S:
-                _log.error("clock_wrong", clock=name, ahead_s=now_s)
-            elif before_s and not now_s:
+            if new_offset_s and abs(new_offset_s - old_offset_s) > _TOLERANCE_S:
+                _log.error("clock_wrong", clock=name, ahead_s=new_offset_s)
+            elif old_offset_s and not new_offset_s:
                 _log.info("clock_right", clock=name)
         clock.ahead_s, clock.ledger_ahead_s = ahead_s, ledger_ahead_s
 

@@ -223,7 +223,8 @@ async def _build_processing(setup: EngineSetup) -> _Process:
     replies = await setup.startup_wait.get("Kafka", lambda: KafkaReplies.open(setup.settings, slot=None))
     setup.stack.push_async_callback(replies.close)
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
-    coordinator = await setup.coordinator(etcd)  # last: members are assigned partitions at once
+    # Join the cluster last, because a new member is assigned partitions immediately.
+    coordinator = await setup.coordinator(etcd)
     ledger = PostgresLedger(postgres, clock=setup.clock)
     service = ProcessingService(
         log,
@@ -329,17 +330,21 @@ async def _build_notification(setup: EngineSetup) -> _Process:
 
     coordinators: list[EtcdCoordinator] = []  # empty until etcd responds; mail does not need it
 
-    async def check() -> None:
+    async def run_consistency_checks() -> None:
         """Wait for etcd, and then run the background consistency checks of the ledger."""
         coordinators.append(await setup.wait_for_coordinator(RESOURCE))
         await checker.run(coordinators[0])
 
-    def tell_clock(ahead_s: int) -> list[int]:
+    def exchange_clock_offsets(ahead_s: int) -> list[int]:
         """Publish this process's clock offset, and return the offsets of the other processes."""
         return coordinators[0].tell_clock(ahead_s) if coordinators else []
 
     checks = {"running": lambda: service.ready, "ledger_answers": lambda: engine_checks.answers["ledger"]}
-    background = [engine_checks.run, check, setup.clock_comparison_task(ledger, tell_clock)]
+    background = [
+        engine_checks.run,
+        run_consistency_checks,
+        setup.clock_comparison_task(ledger, exchange_clock_offsets),
+    ]
     return _Process(service, postgres.session, checks, background=background, diagnose=engine_checks.diagnose)
 
 
@@ -419,7 +424,9 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             )
             operations.set_status(_status(State.STARTING, process, setup))
             await process.service.start()
-            background = [asyncio.ensure_future(run()) for run in (*process.background, setup.jumps.run)]
+            background = [
+                asyncio.ensure_future(run_task()) for run_task in (*process.background, setup.jumps.run)
+            ]
             operations.set_status(_status(State.RUNNING, process, setup))
             try:
                 if ready is not None:

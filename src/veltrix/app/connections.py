@@ -7,7 +7,6 @@ import ipaddress
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from operator import attrgetter
 from time import monotonic
 from typing import Any, Final
 
@@ -22,7 +21,7 @@ _log = get_logger("http")
 
 _SWEEP_BATCH: Final = 1_000
 """How many connections are checked before yielding to the event loop."""
-_CLOSED_SHARE: Final = 0.05  # share closed in one go, because scanning all connections is slow
+_CLOSED_SHARE: Final = 0.05  # of the limit; evicted at once, because finding idle ones is slow
 # How long to skip the search for idle connections after it has found none.
 _ALL_IN_USE_S: Final = 0.1
 _REFUSED_IDLE_S: Final = 5.0
@@ -113,9 +112,9 @@ class Connections:
     are refused. A limited number of those still get a response, so operators can read /readyz and /metrics.
     """
 
-    def __init__(self, allowed: ConnectionLimits, metrics: Metrics) -> None:
-        self._limits = allowed
-        self._trusted = [ipaddress.ip_network(network, strict=False) for network in allowed.trusted]
+    def __init__(self, connection_limits: ConnectionLimits, metrics: Metrics) -> None:
+        self._limits = connection_limits
+        self._trusted = [ipaddress.ip_network(network, strict=False) for network in connection_limits.trusted]
         self._metrics = metrics
         self._open: dict[Connection, str] = {}  # the client network of each connection
         self._count_by_address: Counter[str] = Counter()
@@ -123,7 +122,7 @@ class Connections:
         # When to search for idle connections again, by client network ("" stands for all networks).
         self._in_use_until_s: dict[str, float] = {}
         self._reporters = {reason: _LimitReporter(reason) for reason in _DIAGNOSES}
-        metrics.bound("connections", lambda: len(self._open), allowed.most)
+        metrics.bound("connections", lambda: len(self._open), connection_limits.most)
         metrics.connections_limited(
             lambda: any(reporter.is_reported for reporter in self._reporters.values())
         )
@@ -136,25 +135,25 @@ class Connections:
         """Count a new connection, and refuse it if there are too many."""
         connection.since_s = monotonic()
         address = connection.client[0] if connection.client else ""
-        self._open[connection] = key = client_network(address)
-        self._count_by_address[key] += 1
-        if self._count_by_address[key] > self._limits.per_address and not is_in_networks(
+        self._open[connection] = network = client_network(address)
+        self._count_by_address[network] += 1
+        if self._count_by_address[network] > self._limits.per_address and not is_in_networks(
             address, self._trusted
         ):
-            if not self._evict_idle(connection, "address", key):
+            if not self._evict_idle(connection, "address", network):
                 self._refuse(connection, "address", "too_many_requests")
         elif len(self._open) - self._refused > self._limits.most and not self._evict_idle(connection, "full"):
             self._refuse(connection, "full", "overloaded")
 
     def closed(self, connection: Connection) -> None:
         """Forget a connection."""
-        key = self._open.pop(connection, None)
-        if key is None:
+        network = self._open.pop(connection, None)
+        if network is None:
             return
         self._refused -= connection.refused
-        self._count_by_address[key] -= 1
-        if not self._count_by_address[key]:
-            del self._count_by_address[key]
+        self._count_by_address[network] -= 1
+        if not self._count_by_address[network]:
+            del self._count_by_address[network]
 
     async def watch(self) -> None:
         """Check all connections periodically, and close slow and idle ones."""
@@ -194,14 +193,14 @@ class Connections:
         idle = []
         for connection, network in self._open.items():
             if connection is not newest and (not key or network == key) and not connection.answering():
-                self._stalled_s(connection, now_s)  # updates `since_s` for the sort below
+                self._stalled_s(connection, now_s)  # updates `last_progress_s` for the sort below
                 idle.append(connection)
         if not idle:
             if len(self._in_use_until_s) > _SWEEP_BATCH:
                 self._in_use_until_s.clear()
             self._in_use_until_s[key] = now_s + _ALL_IN_USE_S
             return False
-        idle.sort(key=attrgetter("since_s"))
+        idle.sort(key=lambda candidate: candidate.since_s)
         limit = self._limits.per_address if key else self._limits.most
         for connection in idle[: max(1, int(limit * _CLOSED_SHARE))]:
             self._close(connection, reason)

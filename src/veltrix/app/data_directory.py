@@ -212,11 +212,11 @@ class DataDirectory:
 
     def is_key_saved(self) -> bool:
         """Return whether the master key was backed up or lives outside the directory, as a mounted secret."""
-        note = self.path / _KEY_SAVED
+        fingerprint_file = self.path / _KEY_SAVED
         if not self.key_file.exists():
             return False
         return not self.key_file.is_relative_to(self.path) or (
-            note.exists() and note.read_bytes() == self._key_fingerprint()
+            fingerprint_file.exists() and fingerprint_file.read_bytes() == self._key_fingerprint()
         )
 
     def note_key_saved(self) -> None:
@@ -240,7 +240,7 @@ class DataDirectory:
         await vault.remember_master_key(self._key_fingerprint())
 
     def _key_matches(self) -> bool:
-        from veltrix.adapters.sqlite.vault import master_key_mark  # after the lighter checks
+        from veltrix.adapters.sqlite.vault import master_key_mark  # imported only if needed
         from veltrix.app.known_key import master_key_may_match
 
         fingerprint = master_key_mark(self.vault)

@@ -219,8 +219,8 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
     """
     directory = config.data.directory
     async with AsyncExitStack() as stack:
-        channel = channel_of(config)
-        stack.push_async_callback(channel.close)
+        mail_transport = channel_of(config)
+        stack.push_async_callback(mail_transport.close)
         passes_of(config)  # validates the wallet credentials now, rather than in each HTTP process
         signer = signer_of(config)
         clock, entropy = SystemClock(), SystemEntropy()
@@ -231,8 +231,8 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         await DataDirectory.of(config).remember_master_key(stores.vault)
         await stores.vault.scrub()  # wipes traces of destroyed keys that a crash may have left
         log = renumbered(stores.log)  # keeps offsets rising after a lost log was replaced
-        addresses: dict[str, MemoryReplies] = {}  # the reply channel of each process
-        feed, replies = MemoryFeed(), MemoryReplies(switchboard=addresses)
+        inboxes: dict[str, MemoryReplies] = {}  # receive the replies to commands, by process name
+        feed, replies = MemoryFeed(), MemoryReplies(switchboard=inboxes)
         metrics.bound("feed_queue_batches", lambda: feed.waiting, limits.FEED_QUEUE_MAX_BATCHES)
         processing = _build_processing(config, stores, log, feed, replies, clock, metrics, tracer)
         disk = DiskCheck(directory)
@@ -256,10 +256,10 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
             )
         else:
             registration = http
-            http.offer(ParentResources(config, port, ports, stores.append_all, addresses, metrics, status))
+            http.offer(ParentResources(config, port, ports, stores.append_all, inboxes, metrics, status))
         notification: NotificationService | NoticeProcess
         if http is None or http.notices is None:
-            notice_ports = stores.notice_ports(ports, channel)
+            notice_ports = stores.notice_ports(ports, mail_transport)
             notification = build_notification_service(
                 config, port, notice_ports, lambda: registration.held, metrics, tracer, stack
             )
@@ -306,14 +306,20 @@ def _build_monitors(
     stack: AsyncExitStack,
 ) -> tuple[Callable[[], list[Diagnosis]], list[Callable[[], Coroutine[Any, Any, None]]]]:
     """Return a function that lists current problems, and the background tasks that detect and report them."""
-    jumps, partitions = JumpWatch(metrics.clock_jumped), ports.log.identity.partitions
+    clock_jumps, partitions = JumpWatch(metrics.clock_jumped), ports.log.identity.partitions
     checker = Checker(stores.samples, stores.ledger, stores.notices, ports.clock, metrics, partitions)
 
     def diagnose() -> list[Diagnosis]:
-        return [*disk.diagnose(), *jumps.diagnose(), *processing.diagnose()]
+        return [*disk.diagnose(), *clock_jumps.diagnose(), *processing.diagnose()]
 
     alerts = operator_alerts(config, ports, metrics, diagnose, stack)
-    tasks = partial(checker.run, stores.coordinator), disk.run, jumps.run, alerts.monitor.run, alerts.run
+    tasks = (
+        partial(checker.run, stores.coordinator),
+        disk.run,
+        clock_jumps.run,
+        alerts.monitor.run,
+        alerts.run,
+    )
     return alerts.monitor.diagnose, list(tasks)
 
 

@@ -414,13 +414,13 @@ class EngineSetup:
             yield from self._timed_log.diagnose()
 
     def clock_comparison_task(
-        self, ledger: PostgresLedger, tell: Callable[[int], Sequence[int]]
+        self, ledger: PostgresLedger, exchange_offsets: Callable[[int], Sequence[int]]
     ) -> Callable[[], Awaitable[None]]:
         """Return a background task that compares the cluster's clocks and corrects `clock`.
 
-        `tell` publishes this process's clock offset, and returns the offsets of the other processes.
+        `exchange_offsets` publishes this process's clock offset, and returns those of the others.
         """
-        return ClockComparison(self.clock, self.metrics, ledger.now_ms, tell).run
+        return ClockComparison(self.clock, self.metrics, ledger.now_ms, exchange_offsets).run
 
     async def log(self) -> tuple[Log, KafkaLog]:
         """Open the log, and return it together with the underlying `KafkaLog`."""

@@ -94,7 +94,7 @@ class Exchange:
         self._chunked = self._bodiless = False
 
     def add(self, body: bytes, *, whole: bool = False) -> int:
-        """Buffer a chunk of the request body (`whole` marks the last), and return the buffered size."""
+        """Buffer a chunk of the request body, and return the number of buffered bytes."""
         self._body = self._body + body if self._body else body
         self.request_complete = whole
         self.wake()
@@ -227,20 +227,20 @@ class StaticResponseCache:
         self._server_headers: object = None
         self._responses: dict[object, tuple[list[bytes], Repeat]] = {}
 
-    def keep(self, scope: Scope, response: bytes, repeat: Repeat, server_headers: object) -> None:
+    def keep(self, scope: Scope, response: bytes, new_trace_id: Repeat, server_headers: object) -> None:
         """Cache a response, split at its trace id so that `find` can insert a new one."""
         if server_headers != self._server_headers or len(self._responses) >= limits.FINISHED_FILES_MAX:
             self._server_headers, self._responses = server_headers, {}
         key = self._key(scope, dict(scope["headers"]))
-        self._responses[key] = _TRACE_ID.split(response, maxsplit=1), repeat
+        self._responses[key] = _TRACE_ID.split(response, maxsplit=1), new_trace_id
 
     def find(self, scope: Scope, headers: dict[bytes, bytes], server_headers: object) -> bytes:
         """Return the cached response with a new trace id, or empty bytes on a cache miss."""
         cached = self._responses.get(self._key(scope, headers))
         if cached is None or server_headers != self._server_headers:
             return b""
-        parts, repeat = cached
-        trace_id = repeat(scope, headers)
+        parts, new_trace_id = cached
+        trace_id = new_trace_id(scope, headers)
         return trace_id and trace_id.join(parts)
 
     @staticmethod
@@ -282,7 +282,7 @@ class HttpProtocol(asyncio.Protocol):
         self._headers: list[tuple[bytes, bytes]] | None = None
         self._head_bytes = 0
         self._newest: Exchange | None = None
-        self._waiting: list[Exchange] = []  # a deque takes 0.7 KB for each of 100,000 clients
+        self._waiting: list[Exchange] = []  # a deque would cost 0.7 KB per connection
         self._paused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -344,21 +344,23 @@ class HttpProtocol(asyncio.Protocol):
         version = parser.get_http_version()
         method = parser.get_method().decode("ascii")
         if method == "CONNECT":
-            raise ValueError("this is no proxy")
+            raise ValueError("CONNECT is not supported")
         pairs = self._headers or []
         headers = dict(pairs)
-        is_unique = len(headers) == len(pairs)
-        host_header_count = b"host" in headers if is_unique else sum(name == b"host" for name, _ in pairs)
+        has_unique_headers = len(headers) == len(pairs)
+        host_header_count = (
+            b"host" in headers if has_unique_headers else sum(name == b"host" for name, _ in pairs)
+        )
         if host_header_count > 1 or (not host_header_count and version == "1.1"):
-            raise ValueError("it is not clear for whom this is")
+            raise ValueError("the request needs exactly one Host header")
         if parser.should_upgrade():  # `data_received` parses the request again without the upgrade
             return
         self._headers = None
-        is_next, keep_alive = not self.answering(), version == "1.1" and parser.should_keep_alive()
+        is_idle, keep_alive = not self.answering(), version == "1.1" and parser.should_keep_alive()
         is_cacheable = (
-            is_next
+            is_idle
             and keep_alive
-            and is_unique
+            and has_unique_headers
             and self.drain_waiter is None
             and not self.transport.is_closing()
         )
@@ -383,7 +385,7 @@ class HttpProtocol(asyncio.Protocol):
             self.transport.write(cached_response)
             return
         self._newest = exchange = Exchange(self, scope, keep_alive)
-        if is_next:
+        if is_idle:
             self._begin(exchange)
         else:
             self._waiting.append(exchange)
@@ -426,9 +428,9 @@ class HttpProtocol(asyncio.Protocol):
         self.drain_waiter = self._loop.create_future()
 
     def resume_writing(self) -> None:
-        full, self.drain_waiter = self.drain_waiter, None
-        if full is not None and not full.done():
-            full.set_result(None)
+        waiter, self.drain_waiter = self.drain_waiter, None
+        if waiter is not None and not waiter.done():
+            waiter.set_result(None)
 
     def resume_reading(self) -> None:
         """Resume reading unless pipelined requests are queued."""
@@ -468,7 +470,7 @@ class HttpProtocol(asyncio.Protocol):
         self._close_gracefully(whole=newest is not None and not newest.answered)
 
     def _close_gracefully(self, *, whole: bool) -> None:
-        """Close the connection, lingering briefly unless the `whole` request has arrived.
+        """Close the connection. Unless `immediately` is set, first discard input for a short time.
 
         A client that sends data to a closed connection may lose its response (RFC 9112, 9.6).
         """

@@ -89,21 +89,21 @@ class LogCheck:
             await self.check()
 
     async def _log_gone(self) -> str:
-        """Update `shortage`, and return an error message if the log was deleted or replaced, otherwise "".
+        """Update `outage_reason`. Return an error message if the log was deleted or replaced, else "".
 
         The other checks cache their results, so they would not notice this.
         """
         if self.state is None:
             return ""
-        shortage = ""
+        outage_reason = ""
         try:
             await self.state.check()
         except Mismatch as error:
             return str(error)
         except PortError:
-            shortage = await self.state.shortage()
+            outage_reason = await self.state.shortage()
         finally:
-            self.shortage = shortage
+            self.shortage = outage_reason
         return ""
 
     async def _halt_reason(self, partition: int) -> str:
@@ -178,7 +178,9 @@ class LogCheck:
             return ""
         if cached is not None and cached[0] == head.term:
             return cached[1]
-        records = await self.log.read(partition, head.next_offset - 1, 1, limits.READ_WAIT_S)
+        records = await self.log.read(
+            partition, head.next_offset - 1, max_records=1, wait_s=limits.READ_WAIT_S
+        )
         if not records:
             return ""
         reason = ""

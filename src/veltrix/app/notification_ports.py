@@ -58,7 +58,7 @@ async def open_notification_ports(config: Config) -> AsyncIterator[NotificationP
             store, notices = SqlNotificationSettings(PostgresTables(postgres)), PostgresNotices(postgres)
         else:
             DataDirectory.of(config).refuse_unusable()
-            signer = signer_of(config)  # first, so that the stores are only made with a key
+            signer = signer_of(config)  # check the master key before creating any store
             store = SqlNotificationSettings(await OutreachFile.open(config.data.directory / "outreach.db"))
             stack.push_async_callback(store.close)
             notices = await SqliteNotices.open(config.data.directory / "notices.db")

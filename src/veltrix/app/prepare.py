@@ -38,12 +38,14 @@ async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool =
         stack.push_async_callback(postgres.close)
         steps["etcd"] = await startup_wait.get("etcd", lambda: _fill_etcd(config, etcd, postgres))
     key_file = config.secrets.master_key_file
-    missing = not key_file.exists()
-    if missing:
+    is_key_missing = not key_file.exists()
+    if is_key_missing:
         create_master_key(key_file)
     else:
         read_master_key(key_file)
-    steps["secrets"] = [f"created {key_file}: copy it to every machine, and back it up"] if missing else []
+    steps["secrets"] = (
+        [f"created {key_file}: copy it to every machine, and back it up"] if is_key_missing else []
+    )
     return steps
 
 
@@ -58,23 +60,23 @@ async def _create_topics(config: Config) -> list[str]:
     )
 
 
-async def _create_databases(config: Config, passwords: Mapping[str, str], roles: bool) -> list[str]:
+async def _create_databases(config: Config, passwords: Mapping[str, str], with_roles: bool) -> list[str]:
     steps: list[str] = []
-    platform = postgres_settings(config, _NAME, "postgres")
+    ledger = postgres_settings(config, _NAME, "postgres")
     vault = postgres_settings(config, _NAME, "postgres", vault=True)
-    if roles:
-        steps += await create_roles(platform, vault_settings=vault, passwords=passwords)
+    if with_roles:
+        steps += await create_roles(ledger, vault_settings=vault, passwords=passwords)
     for is_vault in (False, True):
-        owner = _owner_settings(config, passwords, roles, vault=is_vault)
+        owner = _owner_settings(config, passwords, with_roles, vault=is_vault)
         steps += [f"{owner.database}: {step}" for step in await migrate(owner, vault=is_vault)]
     return steps
 
 
 def _owner_settings(
-    config: Config, passwords: Mapping[str, str], roles: bool, *, vault: bool
+    config: Config, passwords: Mapping[str, str], with_roles: bool, *, vault: bool
 ) -> PostgresSettings:
     settings = postgres_settings(config, _NAME, OWNER, vault=vault)
-    if roles or config.postgres.user is None:
+    if with_roles or config.postgres.user is None:
         return replace(settings, user=OWNER, password=passwords.get(OWNER, settings.password))
     return settings
 

@@ -83,7 +83,7 @@ def run_on_fast_loop(main: Coroutine[Any, Any, T]) -> T:
         with asyncio.Runner(loop_factory=factory) as runner:
             return runner.run(main)
     finally:
-        main.close()  # in case there was no file or memory left for a loop
+        main.close()  # avoids a "never awaited" warning if the loop could not be created
 
 
 async def watch_event_loop(observe: Callable[[float], None], interval_s: float = LOOP_LAG_INTERVAL_S) -> None:

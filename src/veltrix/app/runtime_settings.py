@@ -35,16 +35,16 @@ async def following_settings(
     settings: ClusterSettings,
     config: Config,
     apply: Callable[[Config], None],
-    applied_version: Callable[[int], None] = lambda version: None,
+    on_applied: Callable[[int], None] = lambda version: None,
 ) -> AsyncIterator[None]:
     """Call `apply` with `config` and the cluster settings merged into it, at the start and after each change.
 
-    Invalid values are logged and skipped. `applied_version` is called with each version that was applied.
+    Invalid values are logged and skipped. `on_applied` is called with each version that was applied.
     Closes `settings` at the end.
     """
     first_received = asyncio.Event()
     task = asyncio.create_task(
-        _follow(settings, config, apply, applied_version, first_received), name="cluster-settings"
+        _follow(settings, config, apply, on_applied, first_received), name="cluster-settings"
     )
     try:
         with suppress(TimeoutError):  # etcd is unavailable: start with the configuration
@@ -60,28 +60,28 @@ async def _follow(
     settings: ClusterSettings,
     config: Config,
     apply: Callable[[Config], None],
-    applied_version: Callable[[int], None],
+    on_applied: Callable[[int], None],
     first_received: asyncio.Event,
 ) -> None:
     applied = config
     async for document in settings.watch():
         try:
-            overlay = _overlay(config, document)
-            if overlay != applied:
-                apply(overlay)
-                applied = overlay
+            merged = _overlay(config, document)
+            if merged != applied:
+                apply(merged)
+                applied = merged
                 _log.info("cluster_settings_applied", version=document.version, values=dict(document.values))
-            applied_version(document.version)
+            on_applied(document.version)
         except Exception:  # an error in one version must not block the next
             _log.exception("cluster_settings_failed", version=document.version)
         first_received.set()
 
 
 def _overlay(config: Config, document: SettingsDocument) -> Config:
-    overlay, problems = apply_valid(config, document.values)
+    merged, problems = apply_valid(config, document.values)
     for problem in problems:
         _log.warning("cluster_setting_wrong", version=document.version, problem=str(problem))
-    return overlay
+    return merged
 
 
 def apply_logging(config: Config) -> None:

@@ -70,7 +70,7 @@ def registration_settings(
     """
     http, imports = config.http, config.imports
     apple, google = passes_of(config)
-    pushes, objects = _wallet_update_clients(config, apple)
+    apple_client, google_client = _wallet_update_clients(config, apple)
 
     async def hot_events() -> Mapping[str, object]:
         return metrics.hot.document(limits.HOT_EVENTS_SHOWN)
@@ -100,8 +100,8 @@ def registration_settings(
         import_in_flight=imports.in_flight,
         apple_passes=apple,
         google_passes=google,
-        pass_pushes=pushes,
-        pass_objects=objects,
+        pass_pushes=apple_client,
+        pass_objects=google_client,
         has_beacon_relays=bool(config.draws.beacon_urls),
         beacon_public_key=config.draws.test_beacon_key or QUICKNET.public_key,
         provider_rates=provider_rates(config),
@@ -126,7 +126,7 @@ def passes_of(config: Config) -> tuple[WalletPassFiles | None, WalletPassLinks |
     return apple, google
 
 
-# Files are read once, because settings are made again whenever one changes while the service runs.
+# Cached, so that the files are not read again each time the settings are rebuilt.
 @lru_cache(maxsize=1)
 def _apple_passes(certificates: Path, key: Path) -> WalletPassFiles:
     from veltrix.wallets.apple import ApplePasses  # few need it, and it takes long to import
@@ -152,11 +152,11 @@ def _wallet_update_clients(
 ) -> tuple[PassPushes | None, PassObjects | None]:
     """Return the Apple and Google clients that update changed passes, each None if disabled."""
     wallet = config.wallet
-    pushes = objects = None
+    apple_client = google_client = None
     if wallet.updates and apple is not None:
         assert wallet.apple_certificate_file is not None, "Apple passes require a certificate"
         assert wallet.apple_key_file is not None, "Apple passes require a signing key"
-        pushes = _apple_push_client(
+        apple_client = _apple_push_client(
             wallet.apple_push_url,
             apple.type,
             wallet.apple_certificate_file,
@@ -164,8 +164,8 @@ def _wallet_update_clients(
             route_of(config),
         )
     if wallet.updates and wallet.google_account_file is not None:
-        objects = _google_wallet_client(wallet.google_url, wallet.google_account_file, route_of(config))
-    return pushes, objects
+        google_client = _google_wallet_client(wallet.google_url, wallet.google_account_file, route_of(config))
+    return apple_client, google_client
 
 
 # Cached, so that connections survive when the settings are rebuilt.

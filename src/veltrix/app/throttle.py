@@ -25,12 +25,14 @@ Requests complete in batches, so short lulls are normal.
 
 
 class MailThrottle:
-    """Delays mail under load. `held` returns the number of open requests, `most_s` is the longest delay."""
+    """Delays mail for up to `max_delay_s` while `open_requests()` is high."""
 
-    def __init__(self, clock: Clock, held: Callable[[], int], most_s: float = limits.RUSH_DELAY_S) -> None:
+    def __init__(
+        self, clock: Clock, open_requests: Callable[[], int], max_delay_s: float = limits.RUSH_DELAY_S
+    ) -> None:
         self._clock = clock
-        self._held = held
-        self._max_delay_s = most_s
+        self._held = open_requests
+        self._max_delay_s = max_delay_s
         self._busy_since_s: float | None = None
         self._last_busy_s = float("-inf")
 
@@ -45,7 +47,7 @@ class MailThrottle:
             await asyncio.sleep(_STEP_S)
 
     async def before_sending(self) -> None:
-        """Delay sending for up to `most_s` while many requests are open.
+        """Delay sending for up to `max_delay_s` while many requests are open.
 
         After that, mail and requests share the event loop.
         """
@@ -54,7 +56,7 @@ class MailThrottle:
         await self.wait_while_busy()
 
     def requests_first(self) -> bool:
-        """Return whether requests have priority over mail, as in the first `most_s` of a rush."""
+        """Return whether requests have priority over mail, as in the first `max_delay_s` of a rush."""
         now_s = self._clock.monotonic_s()
         if self._held() >= limits.CROWD_HELD:  # enough waiting requests to count as a rush
             self._last_busy_s = now_s

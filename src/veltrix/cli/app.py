@@ -96,7 +96,7 @@ def with_commands(wanted: Container[str]) -> typer.Typer:
 
 
 def _placeholder() -> None:
-    raise AssertionError("with_commands() was not told that this command is wanted")
+    raise AssertionError("a command was invoked without having been imported")
 
 
 app: typer.Typer

@@ -96,5 +96,5 @@ def _claims(report: AuditReport) -> Iterator[str]:
     if report.journal and not report.journal.skipped:
         yield "the journal balances"
     if report.vault and not report.vault.skipped:
-        people = "registrations" if report.vault.records_skipped else "personal data"
-        yield f"{people} and invoices can be decrypted"
+        decrypted = "registrations" if report.vault.records_skipped else "personal data"
+        yield f"{decrypted} and invoices can be decrypted"

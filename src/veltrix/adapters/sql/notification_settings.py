@@ -60,7 +60,8 @@ INSERT INTO outreach.secrets (id, endpoint, scheme, sealed, created_ms, ends_ms)
 VALUES ($1, $2, $3, $4, $5, $6)
 """
 _SUPPRESSION: Final = "organizer, address, category, reason, created_ms, detail"
-# Both databases have `json_each`, and PostgreSQL's takes objects only.
+# $1 is a JSON object whose values are [organizer, address] pairs. It is not an array, because PostgreSQL's
+# `json_each` only accepts objects.
 _SUPPRESSED: Final = """
 WITH asked AS MATERIALIZED (
     SELECT value ->> 0 AS organizer, value ->> 1 AS address FROM json_each($1)
@@ -252,14 +253,14 @@ class SqlNotificationSettings:
     async def direct_mails(self, organizer: str, addresses: Sequence[str]) -> list[AdminAction]:
         if not addresses:
             return []
-        mails = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
-        query = f"SELECT {_ACTION} FROM outreach.orders WHERE {mails} ORDER BY seq"
+        condition = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
+        query = f"SELECT {_ACTION} FROM outreach.orders WHERE {condition} ORDER BY seq"
         return [_action(row) for row in await self._tables.read(query, b"", organizer, *addresses)]
 
     async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
         if addresses:
-            mails = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
-            query = f"UPDATE outreach.orders SET payload = $1 WHERE {mails}"
+            condition = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
+            query = f"UPDATE outreach.orders SET payload = $1 WHERE {condition}"
             await self._tables.write(query, b"", organizer, *addresses)
 
     async def forget_payload(self, seq: int) -> None:
@@ -321,17 +322,26 @@ def _endpoint(row: Any) -> Endpoint:
 
 
 def _action_row(action: AdminAction) -> tuple[Any, ...]:
-    wanted = None if action.wanted is None else msgspec.json.encode(action.wanted).decode()
+    filter_json = None if action.wanted is None else msgspec.json.encode(action.wanted).decode()
     return (
-        *(action.kind.value, action.organizer, action.created_ms, wanted, action.target),
+        *(action.kind.value, action.organizer, action.created_ms, filter_json, action.target),
         *(" ".join(action.addresses), action.payload, action.by, action.request),
     )
 
 
 def _action(row: Any) -> AdminAction:
-    kind, organizer, created_ms, wanted, target, addresses, payload, by, request, seq = row
-    notice_filter = None if wanted is None else _filter_decoder.decode(wanted)
-    hashes = tuple(addresses.split())
+    kind, organizer, created_ms, filter_json, target, addresses, payload, author, request, seq = row
+    notice_filter = None if filter_json is None else _filter_decoder.decode(filter_json)
+    address_hashes = tuple(addresses.split())
     return AdminAction(
-        AdminActionKind(kind), organizer, created_ms, notice_filter, target, hashes, payload, by, seq, request
+        AdminActionKind(kind),
+        organizer,
+        created_ms,
+        notice_filter,
+        target,
+        address_hashes,
+        payload,
+        author,
+        seq,
+        request,
     )

@@ -1,8 +1,8 @@
-"""Stores in SQLite files, for one process on one machine, without a database server.
+"""Storage adapters that use SQLite files, for one process on one machine, without a database server.
 
-Each store is a file with one writing connection. Its statements run on the event loop, its COMMITs and
-checkpoints in a thread (`writer`). `open` of each class creates what is missing. A class is imported when it
-is used first: a command that lists API keys needs nothing of the ledger.
+Each store is a file with one writing connection. Statements run on the event loop, while COMMITs and
+checkpoints run in a thread (see `writer.py`). Each class's `open()` creates the file and tables if needed.
+Classes are imported lazily, so that a CLI command loads only the stores that it uses.
 """
 
 from importlib import import_module

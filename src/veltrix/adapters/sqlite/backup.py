@@ -22,7 +22,7 @@ def copy_databases(
     """Copy each source to the target with the same index; `step(done, total)` counts pages.
 
     Every file is read as it is when the call begins. The snapshots are taken in order, within milliseconds,
-    so a later file may have a little more than an earlier one. Writers are not blocked; their WAL files grow
+    so a later file may include a few more recent commits. Writers are not blocked; their WAL files grow
     meanwhile.
     """
     with ExitStack() as stack:
@@ -31,8 +31,8 @@ def copy_databases(
         copied = 0
         for path, source, target, size in zip(sources, snapshots, targets, sizes, strict=True):
 
-            def progress(_: int, remaining: int, total: int, before: int = copied) -> None:
-                step(before + total - remaining, sum(sizes))
+            def progress(_: int, remaining: int, total: int, pages_before: int = copied) -> None:
+                step(pages_before + total - remaining, sum(sizes))
 
             try:
                 _copy(source, target, progress)
@@ -70,4 +70,4 @@ def _copy(source: sqlite3.Connection, path: Path, progress: Callable[[int, int, 
     with closing(sqlite3.connect(path, isolation_level=None)) as target:
         target.execute("PRAGMA fullfsync = ON")
         source.backup(target, pages=_PAGES_PER_STEP, progress=progress, sleep=0)
-        target.execute("PRAGMA journal_mode = WAL").fetchone()  # stores open files as they find them
+        target.execute("PRAGMA journal_mode = WAL").fetchone()  # stores set this only on new files

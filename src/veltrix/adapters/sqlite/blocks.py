@@ -41,10 +41,10 @@ class Blocks:
         """Add the partition's blocks between the newest cached block and the decision id `end`
         (exclusive).
         """
-        known = self._blocks.setdefault(partition, [])
-        first = known[0] + 1 << BLOCK_SHIFT if known else key_of(partition, 0)
-        new: list[int] = []
-        while (block := connection.execute(_BEFORE, (first, end)).fetchone()[0]) is not None:
-            new.append(block)
+        cached_blocks = self._blocks.setdefault(partition, [])
+        first_id = (cached_blocks[0] + 1) << BLOCK_SHIFT if cached_blocks else key_of(partition, 0)
+        new_blocks: list[int] = []
+        while (block := connection.execute(_BEFORE, (first_id, end)).fetchone()[0]) is not None:
+            new_blocks.append(block)
             end = block << BLOCK_SHIFT
-        known[:0] = new
+        cached_blocks[:0] = new_blocks

@@ -114,6 +114,11 @@ SET due_ms = CASE WHEN attempts = coalesce(tried_before, 0) THEN ?1 ELSE ?1 + ma
     tried_ms = min(tried_ms, ?1), created_ms = min(created_ms, ?1)
 WHERE due_ms > ?1 AND ((attempts = coalesce(tried_before, 0) AND partition > {FOLLOW_UPS}) OR tried_ms > ?1)
     AND """
+"""Moves future times back to now (?1), keeping retry delays. The caller appends a status condition.
+
+`tried_before` is the attempt count when the notice was last reopened. Scheduled mails, whose partition is at
+most `FOLLOW_UPS`, are meant to be due in the future.
+"""
 _CORRECT_TARGET_TIMES: Final = """
 UPDATE targets SET since_ms = min(since_ms, ?1), blocked_until_ms = 0, version = version + 1
 WHERE since_ms > ?1 OR blocked_until_ms > ?1 + ?2
@@ -170,11 +175,11 @@ def claim(
     target = ""
     while (row := connection.execute(_NEXT_TARGET, (target,)).fetchone()) is not None:
         target = row[0]
-        state, reason, blocked_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
+        state, reason, blocked_until_ms, paced_ms = targets.get(target, ("closed", "", 0, 0.0))
         if state == TargetState.DISABLED:
             wrote |= _end_disabled(connection, target, reason, now_ms, deltas)
             continue
-        if blocked_ms > now_ms:
+        if blocked_until_ms > now_ms:
             continue
         max_count = _claim_limit(allowed.of(target), limit, state, paced_ms, now_ms)
         if max_count > 0:
@@ -182,15 +187,15 @@ def claim(
             candidates += due
             wrote |= postponed
     candidates.sort(key=lambda row: row[:2])  # by (due_ms, place)
-    taken = candidates[:limit]
-    if not taken:
+    selected = candidates[:limit]
+    if not selected:
         return [], wrote
     claimed: list[Claimed] = []
-    for _, _, status, attempts, fence, attempts_before_reopening, *fields in taken:
+    for _, _, status, attempts, fence, attempts_before_reopening, *fields in selected:
         deltas[status] -= 1
         claimed.append(Claimed(notice_of(fields), attempts + 1 - (attempts_before_reopening or 0), fence + 1))
-    deltas["attempting"] += len(taken)
-    places = json_of([row[1] for row in taken])
+    deltas["attempting"] += len(selected)
+    places = json_of([row[1] for row in selected])
     defer(lambda connection: connection.execute(_TAKE, (now_ms + lease_ms, now_ms, places)))
     for name, count in Counter(item.notice.target for item in claimed).items():
         state, _, _, paced_ms = targets.get(name, ("closed", "", 0, 0.0))
@@ -217,9 +222,9 @@ def _due(
 ) -> tuple[list[tuple[Any, ...]], bool]:
     """Return a target's due notices, and whether any were postponed behind an earlier open notice."""
     ready: list[tuple[Any, ...]] = []
-    after, wrote = _FROM_START, False
+    cursor, wrote = _FROM_START, False
     while needed := max_count - len(ready):
-        rows = connection.execute(_DUE, (target, now_ms, *after, needed)).fetchall()
+        rows = connection.execute(_DUE, (target, now_ms, *cursor, needed)).fetchall()
         for row in rows:
             due_ms, place, status = row[:3]
             ordered, _, blocked_until_ms = row[-3:]
@@ -233,7 +238,7 @@ def _due(
                 wrote = True
         if len(rows) < needed:
             break
-        after = rows[-1][:2]
+        cursor = rows[-1][:2]
     return ready, wrote
 
 
@@ -249,19 +254,19 @@ def _expire_leases(
 
     The notice may have been sent, so the outcome is unknown (`notification/retry.py`).
     """
-    lost = connection.execute(_EXPIRED_LEASES, (now_ms,)).fetchall()
-    rows = []
-    for place, target, attempts, tried_ms in lost:
+    expired = connection.execute(_EXPIRED_LEASES, (now_ms,)).fetchall()
+    attempt_rows = []
+    for place, target, attempts, tried_ms in expired:
         started_ms = now_ms if tried_ms is None else tried_ms
-        rows.append((place, attempts, started_ms, now_ms, Sent.UNKNOWN.value, NONE, LEASE_LOST, ""))
+        attempt_rows.append((place, attempts, started_ms, now_ms, Sent.UNKNOWN.value, NONE, LEASE_LOST, ""))
         if allowed.of(target).hold:
             connection.execute(_MARK_UNKNOWN_AND_HOLD, (HELD_UNKNOWN, place))
         else:
             connection.execute(_MARK_UNKNOWN, (place,))
-    _keep_attempts(connection, rows)
-    deltas["attempting"] -= len(lost)
-    deltas["unknown"] += len(lost)
-    return bool(lost)
+    _keep_attempts(connection, attempt_rows)
+    deltas["attempting"] -= len(expired)
+    deltas["unknown"] += len(expired)
+    return bool(expired)
 
 
 def _expire(connection: sqlite3.Connection, now_ms: int, deltas: StatusDeltas) -> bool:
@@ -294,7 +299,7 @@ def correct_times(connection: sqlite3.Connection, now_ms: int) -> tuple[int, int
         _CORRECT_TARGET_TIMES, (now_ms, round(limits.THROTTLED_MAX_S * 1000))
     ).rowcount
     targets += connection.execute(_CORRECT_PACING, (now_ms,)).rowcount
-    conditions = (WAITING, "status = 'attempting'")  # two, so that each uses its index
+    conditions = (WAITING, "status = 'attempting'")  # run separately, so that each uses its index
     notices = sum(
         connection.execute(_CORRECT_NOTICE_TIMES + condition, (now_ms,)).rowcount for condition in conditions
     )
@@ -307,9 +312,9 @@ def finish(
     """Record the results whose `fence` still matches their notice's, and return how many were recorded."""
     ids = json_of([result.notice for result in results])
     states = {row[0]: row[1:] for row in connection.execute(_OPEN_STATES, (ids,))}
-    rows: list[tuple[Any, ...]] = []
+    notice_rows: list[tuple[Any, ...]] = []
     attempts: list[tuple[Any, ...]] = []
-    finished: list[tuple[int, int]] = []
+    finished_ordered: list[tuple[int, int]] = []
     for result in results:
         place, status, fence, attempt_count, ordered = states.get(result.notice, (0, "", -1, 0, None))
         if fence != result.fence:
@@ -321,28 +326,30 @@ def finish(
         if result.outcome:
             started_ms = at_ms if result.started_ms is None else result.started_ms
             code = NONE if result.code is None else result.code
-            row = (result.outcome, code, result.detail, result.excerpt)
-            attempts.append((place, attempt_count, started_ms, at_ms, *row))
+            outcome_columns = (result.outcome, code, result.detail, result.excerpt)
+            attempts.append((place, attempt_count, started_ms, at_ms, *outcome_columns))
         next_ms = NONE if result.next_ms is None else result.next_ms
         # A result without an outcome is not an attempt, so undo the claim's increment.
-        rows.append((place, new_status, next_ms, result.detail, at_ms, attempt_count - (not result.outcome)))
+        notice_rows.append(
+            (place, new_status, next_ms, result.detail, at_ms, attempt_count - (not result.outcome))
+        )
         if ordered and new_status not in ("pending", "attempting", "unknown"):
-            finished.append((place, at_ms))
+            finished_ordered.append((place, at_ms))
         if result.bounced:
             connection.execute(_BOUNCED, (result.bounced, at_ms, result.detail, place))
 
     def record(connection: sqlite3.Connection) -> None:
-        for statement, values in rows_statements(_FINISH, rows, _FINISHED):
+        for statement, values in rows_statements(_FINISH, notice_rows, _FINISHED):
             connection.execute(statement, values)
         _keep_attempts(connection, attempts)
 
-    if finished:  # write now: the search for the next in line below reads it
+    if finished_ordered:  # do not defer: `_advance_queue` reads the new statuses
         record(connection)
-    elif rows:
+    elif notice_rows:
         defer(record)
-    for place, at_ms in finished:
+    for place, at_ms in finished_ordered:
         _advance_queue(connection, connection.execute(_QUEUE_OF, (place,)).fetchone(), at_ms)
-    return len(rows)
+    return len(notice_rows)
 
 
 def _keep_attempts(connection: sqlite3.Connection, rows: Sequence[tuple[Any, ...]]) -> None:
@@ -361,6 +368,6 @@ def advance_queues(connection: sqlite3.Connection, now_ms: int) -> None:
 
 def _advance_queue(connection: sqlite3.Connection, queue: tuple[str, str], now_ms: int) -> None:
     """Make the first notice of a (target, event) queue due, if it is pending and has no due time."""
-    first = connection.execute(_QUEUE_HEAD, queue).fetchone()
-    if first is not None and first[1] == "pending" and first[2] is None:
-        connection.execute(_SET_DUE, (now_ms, first[0]))
+    head = connection.execute(_QUEUE_HEAD, queue).fetchone()
+    if head is not None and head[1:] == ("pending", None):  # status and due_ms
+        connection.execute(_SET_DUE, (now_ms, head[0]))

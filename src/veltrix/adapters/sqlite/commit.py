@@ -8,7 +8,7 @@ statements a batch would wait longer for the GIL than for the disk. So one state
 into a temporary table, and a trigger does the rest: it checks the fence, writes the rows and commits. Table
 and trigger belong to the connection and are not stored in the file.
 
-The last row has the batch's common values as JSON. Each other row holds one decision, one fact, one
+The last row has the batch's common values as JSON in `head`. Each other row holds one decision, one fact, one
 registration and one ticket; they are unrelated and share rows only to need fewer of them. `NONE` fills gaps.
 These values are bound parameters, because extracting them from JSON costs SQLite as much as all the rest.
 The table `seats` holds tickets, and `spots` holds reserved seats.
@@ -73,7 +73,7 @@ ON CONFLICT (id) DO UPDATE SET
 INSERT INTO counters (event, next_seat, code_uses)
 SELECT value ->> 0, value ->> 1, CAST(value -> 2 AS BLOB) FROM json_each(NEW.head, '$.counters') WHERE true
 ON CONFLICT (event) DO UPDATE SET next_seat = excluded.next_seat, code_uses = excluded.code_uses;
-SELECT RAISE(ABORT, 'no_event') FROM json_each(NEW.head, '$.registered')
+SELECT RAISE(ABORT, 'no_event') FROM json_each(NEW.head, '$.event_ids')
 WHERE NOT EXISTS (SELECT 1 FROM events WHERE id = value);
 """
 # A pool is a capacity that ticket types share. Its ceiling is the limit for `taken`: the capacity, or what
@@ -99,7 +99,7 @@ WHERE NOT EXISTS (SELECT 1 FROM pools WHERE event = value ->> 0 AND pool = value
 # state counts. The temporary value 3 keeps the low bit, so that `exclusive & 1` in `_ROWS` restores the 1.
 _UNINDEX_CHANGED: Final = """
 UPDATE registrations SET exclusive = 3
-WHERE exclusive = 1 AND id IN (SELECT value FROM json_each(NEW.head, '$.again'));
+WHERE exclusive = 1 AND id IN (SELECT value FROM json_each(NEW.head, '$.updated'));
 """
 
 _DECISION: Final = (
@@ -194,18 +194,18 @@ def prepare(connection: sqlite3.Connection) -> None:
 def statements_of(
     connection: sqlite3.Connection,
     changes: Changes,
-    written: Mapping[str, Event],
-    repeats: bool,
+    stored_events: Mapping[str, Event],
+    has_duplicate: bool,
     now_ms: int,
     steady_ms: int,
 ) -> list[Statement]:
     """Return the statements that commit a batch: usually one, or several for a very large batch.
 
-    `written` has the events as stored; unchanged ones are not written again. `repeats` is true if one of
-    these commands was already decided. `now_ms` is the ledger's clock, and `steady_ms` the clock that times
-    holds. An inconsistent batch (see `fault_of`) is rejected, but a fenced owner gets `Fenced` first.
+    Events that are unchanged from `stored_events` are not written again. `has_duplicate` is true if one of
+    these commands was already decided. `now_ms` is the ledger's clock, and `steady_ms` the clock for the
+    expiry of seat holds. The trigger rejects an inconsistent batch, but checks the fence first.
     """
-    one_per_email_events = _one_per_email_event_ids(connection, changes, written)
+    one_per_email_events = _one_per_email_event_ids(connection, changes, stored_events)
     snapshots = _snapshots(changes)
     parts = (
         _decisions(changes, now_ms),
@@ -219,7 +219,7 @@ def statements_of(
         (id_, NONE, *decision, *fact, *registration, *ticket)
         for id_, (decision, fact, registration, ticket) in enumerate(zip(*padded, strict=True), 1)
     ]
-    rows.append((0, _head(changes, written, repeats), *chain.from_iterable(_FILLERS)))
+    rows.append((0, _head(changes, stored_events, has_duplicate), *chain.from_iterable(_FILLERS)))
     return rows_statements("INSERT INTO batch", rows, "ON CONFLICT (id) DO UPDATE SET head = excluded.head")
 
 
@@ -237,9 +237,9 @@ def refusal_of(message: str, changes: Changes) -> PortError:
     )
 
 
-def _head(changes: Changes, written: Mapping[str, Event], repeats: bool) -> str:
+def _head(changes: Changes, stored_events: Mapping[str, Event], has_duplicate: bool) -> str:
     """Return the batch's common values as JSON."""
-    changed = [row.event for row in changes.events if written.get(row.event.id) is not row.event]
+    changed = [row.event for row in changes.events if stored_events.get(row.event.id) is not row.event]
     head = {
         "partition": changes.partition,
         "epoch": changes.term.epoch,
@@ -258,12 +258,12 @@ def _head(changes: Changes, written: Mapping[str, Event], repeats: bool) -> str:
         "seats": sum([len(registration.seats) for registration in changes.registrations]),
         "pools_removed": changes.pools_removed,
         "pools": [(pool.event, pool.pool, pool.capacity, pool.taken) for pool in changes.pools],
-        "registered": list({registration.event for registration in changes.registrations}),
+        "event_ids": list({registration.event for registration in changes.registrations}),
         "guests": guests_of(changes.registrations),
         "spots": occupied_seat_rows(changes),
-        "repeats": repeats,
+        "repeats": has_duplicate,
         # The registrations that may be stored already; see `_UNINDEX_CHANGED`.
-        "again": [registration.id for registration in changes.registrations if registration.version > 1],
+        "updated": [registration.id for registration in changes.registrations if registration.version > 1],
     }
     return encode_plain(head).decode()
 
@@ -402,14 +402,14 @@ def fault_of(changes: Changes) -> str:
 
 
 def _one_per_email_event_ids(
-    connection: sqlite3.Connection, changes: Changes, written: Mapping[str, Event]
+    connection: sqlite3.Connection, changes: Changes, stored_events: Mapping[str, Event]
 ) -> set[str]:
     """Return the batch's events that allowed only one registration per e-mail address throughout."""
     flags_by_event: dict[str, list[bool]] = {registration.event: [] for registration in changes.registrations}
     for event_id, flags in flags_by_event.items():
-        before = written.get(event_id)
-        if before is not None:
-            flags.append(before.spec.one_per_email)
+        stored_event = stored_events.get(event_id)
+        if stored_event is not None:
+            flags.append(stored_event.spec.one_per_email)
             continue
         row = connection.execute("SELECT spec FROM events WHERE id = ?", (event_id,)).fetchone()
         if row is not None:

@@ -55,7 +55,7 @@ def check_space(directory: Path, needed_bytes: int) -> None:
     except (OSError, AttributeError):  # AttributeError: Windows
         return
     if disk.f_bavail * disk.f_frsize < needed_bytes or not disk.f_favail:
-        # These numbers do not say what the superuser may still use, and some file systems report none.
+        # Confirm by writing: `statvfs` omits the space reserved for root, and some file systems report zeros.
         _try_to_write(directory, needed_bytes)
 
 
@@ -125,7 +125,7 @@ class Database:
         """Open a connection in autocommit mode. Only one thread may use it at a time."""
         mode = "ro" if self.read_only else "rwc"
         if self.read_only and not os.access(self.path.parent, os.W_OK) and not self._wal.exists():
-            mode = "ro&immutable=1"  # SQLite can put no files beside it
+            mode = "ro&immutable=1"  # SQLite cannot create its -wal and -shm files here
         try:
             connection = sqlite3.connect(
                 f"{self.path.absolute().as_uri()}?mode={mode}",
@@ -220,7 +220,7 @@ class Database:
 
 
 class _Empty(Unavailable):
-    """The first start was killed before the file had tables."""
+    """The file has no tables, because the process that created it was killed."""
 
 
 def rows_of(path: Path, kind: Kind, table: str, query: str) -> list[tuple[Any, ...]]:

@@ -83,7 +83,14 @@ class UnindexedDecisions:
             for person in people
             if person in cache.people
         ]
-        return str([key for entries in matches for key, is_holder in entries if is_holder or not holder])
+        return str(
+            [
+                decision_id
+                for entries in matches
+                for decision_id, is_holder in entries
+                if is_holder or not holder
+            ]
+        )
 
     def all(self, connection: sqlite3.Connection) -> Iterator[tuple[str, str]]:
         """Yield `(command, "")` for each command and `("", person)` for each registration given to a
@@ -106,35 +113,37 @@ class UnindexedDecisions:
             if cache is None or cache.start != start:
                 cache = self._parts[partition] = _PartitionCache(start, start)
             if cache.end < end:
-                for key, is_first, command, is_holder, person in connection.execute(_SINCE, (cache.end, end)):
+                for decision_id, is_first, command, is_holder, person in connection.execute(
+                    _SINCE, (cache.end, end)
+                ):
                     if is_first:
-                        cache.commands[command] = key
+                        cache.commands[command] = decision_id
                     if person is not None:
-                        cache.people[person].append((key, is_holder))
+                        cache.people[person].append((decision_id, is_holder))
                 cache.end = end
 
 
-def by_commands_query(commands_query: str, blocks: str, newest: str) -> str:
+def by_commands_query(commands_query: str, blocks: str, unindexed: str) -> str:
     """Build a query for the id of each command's first decision.
 
-    `commands_query` selects the command ids as the column `it`. `blocks` and `newest` are SQL expressions for
-    the JSON arrays from `Blocks` and `UnindexedDecisions`.
+    `commands_query` selects the command ids as the column `lookup_key`. `blocks` and `unindexed` are SQL
+    expressions for the JSON arrays from `Blocks` and `UnindexedDecisions`.
     """
     return f"""
     SELECT found.id FROM ({commands_query}) wanted CROSS JOIN json_each({blocks}) blocks
-    CROSS JOIN decisions_by_command found ON found.block = blocks.value AND found.command = wanted.it
-    UNION ALL SELECT value FROM json_each({newest})
+    CROSS JOIN decisions_by_command found ON found.block = blocks.value AND found.command = wanted.lookup_key
+    UNION ALL SELECT value FROM json_each({unindexed})
     """
 
 
-def by_people_query(people_query: str, blocks: str, newest: str, *, holder: bool = False) -> str:
+def by_people_query(people_query: str, blocks: str, unindexed: str, *, holder: bool = False) -> str:
     """Build a query for the ids of the decisions about some people; see `by_commands_query`.
 
     With `holder`, include only decisions that gave the person a registration.
     """
     return f"""
     SELECT found.id FROM ({people_query}) wanted CROSS JOIN json_each({blocks}) blocks
-    CROSS JOIN decisions_by_person found ON found.block = blocks.value AND found.person = wanted.it
+    CROSS JOIN decisions_by_person found ON found.block = blocks.value AND found.person = wanted.lookup_key
         {"AND found.holder = 1" if holder else ""}
-    UNION ALL SELECT value FROM json_each({newest})
+    UNION ALL SELECT value FROM json_each({unindexed})
     """

@@ -127,14 +127,14 @@ class SqliteDeliveries(FileStore):
                 before = int(row[0])
             is_indexed = bool(wanted.ids or wanted.registration or _only_failed(wanted))
             while before > 1 and len(deliveries) < limit:
-                down_to = 1 if is_indexed else max(1, before - _SCANNED_ROWS)
+                chunk_start = 1 if is_indexed else max(1, before - _SCANNED_ROWS)
                 rows = connection.execute(
                     f"SELECT {_DELIVERY} FROM notices WHERE place < ? AND place >= ? AND {condition} "
                     "ORDER BY place DESC LIMIT ?",
-                    (before, down_to, *values, limit - len(deliveries)),
+                    (before, chunk_start, *values, limit - len(deliveries)),
                 )
                 deliveries += [_delivery(row) for row in rows.fetchall()]
-                before = down_to
+                before = chunk_start
                 await asyncio.sleep(0)
         return deliveries
 
@@ -232,7 +232,7 @@ class SqliteDeliveries(FileStore):
         """Route open mails to the organizer's own mail account or away from it. Return how many changed."""
         account = account_target(organizer)
         values = (account, EMAIL, organizer) if own_account else (EMAIL, account, organizer)
-        conditions = (WAITING, "status = 'attempting'")  # two, so that each uses its index
+        conditions = (WAITING, "status = 'attempting'")  # run separately, so that each uses its index
         async with self._writer.transaction() as connection:
             return sum(connection.execute(_REROUTE + condition, values).rowcount for condition in conditions)
 
@@ -288,7 +288,7 @@ class SqliteDeliveries(FileStore):
             connection.execute(_PUT_TARGET, _target_row(target))
         return True
 
-    def _add(self, notices: Sequence[Notice], moved: StatusDeltas, *, at_once: bool = False) -> None:
+    def _add(self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False) -> None:
         """Insert notices in the current transaction. The subclass `SqliteNotices` implements this."""
         raise NotImplementedError
 
@@ -302,34 +302,37 @@ class SqliteDeliveries(FileStore):
             self._counts = counts
 
 
-def _only_failed(wanted: NoticeFilter) -> bool:
-    return bool(wanted.statuses) and wanted.statuses <= FAILED
+def _only_failed(notice_filter: NoticeFilter) -> bool:
+    return bool(notice_filter.statuses) and notice_filter.statuses <= FAILED
 
 
-def _condition(wanted: NoticeFilter) -> tuple[str, list[Any]]:
+def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
     """Convert the filter to an SQL condition and its values."""
     parts: list[tuple[str, Any]] = []
     for column in ("organizer", "event", "registration", "kind"):
-        value = getattr(wanted, column)
+        value = getattr(notice_filter, column)
         if value is not None:
             parts.append((f"{column} = ?", value))
-    if wanted.channel is not None:
-        parts.append((f"{_CHANNEL} = ?", wanted.channel))
-    if wanted.ids:
-        parts.append(("id IN (SELECT value FROM json_each(?))", json_of(wanted.ids)))
-    if wanted.statuses:
-        parts.append(("status IN (SELECT value FROM json_each(?))", json_of(sorted(wanted.statuses))))
-    if wanted.target is not None:
-        parts.append((f"{TARGET} = ?", wanted.target))
-    if wanted.outcome is not None:
-        tried = "SELECT 1 FROM attempts a WHERE a.place = notices.place AND a.outcome = ?"
-        parts.append((f"EXISTS ({tried})", wanted.outcome.value))
-    if wanted.since_ms is not None:
-        parts.append(("created_ms >= ?", wanted.since_ms))
-    if wanted.until_ms is not None:
-        parts.append(("created_ms < ?", wanted.until_ms))
-    fixed = [*([IS_HELD] if wanted.held else []), *([_HAS_FAILED] if _only_failed(wanted) else [])]
-    condition = " AND ".join([text for text, _ in parts] + fixed) or "true"
+    if notice_filter.channel is not None:
+        parts.append((f"{_CHANNEL} = ?", notice_filter.channel))
+    if notice_filter.ids:
+        parts.append(("id IN (SELECT value FROM json_each(?))", json_of(notice_filter.ids)))
+    if notice_filter.statuses:
+        parts.append(("status IN (SELECT value FROM json_each(?))", json_of(sorted(notice_filter.statuses))))
+    if notice_filter.target is not None:
+        parts.append((f"{TARGET} = ?", notice_filter.target))
+    if notice_filter.outcome is not None:
+        attempt_query = "SELECT 1 FROM attempts a WHERE a.place = notices.place AND a.outcome = ?"
+        parts.append((f"EXISTS ({attempt_query})", notice_filter.outcome.value))
+    if notice_filter.since_ms is not None:
+        parts.append(("created_ms >= ?", notice_filter.since_ms))
+    if notice_filter.until_ms is not None:
+        parts.append(("created_ms < ?", notice_filter.until_ms))
+    literal_conditions = [
+        *([IS_HELD] if notice_filter.held else []),
+        *([_HAS_FAILED] if _only_failed(notice_filter) else []),
+    ]
+    condition = " AND ".join([text for text, _ in parts] + literal_conditions) or "true"
     return condition, [value for _, value in parts]
 
 
@@ -380,8 +383,8 @@ def _enable(connection: sqlite3.Connection, name: str, now_ms: int) -> None:
 
 def _delivery(row: tuple[Any, ...]) -> Delivery:
     place, status, attempts, detail, due_ms, tried_ms, planned_ms, *fields = row
-    current = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
-    return Delivery(place, notice_of(fields), *current)
+    state = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
+    return Delivery(place, notice_of(fields), *state)
 
 
 def _target(row: tuple[Any, ...]) -> Target:

@@ -66,7 +66,7 @@ class _Table:
 def _convert_event(row: tuple[Any, ...]) -> tuple[Any, ...]:
     *columns, starts_ms, remind_ms, reminded_ms, encoded_spec = row
     spec = decode_spec(encoded_spec)
-    if starts_ms is None:  # written by an older version
+    if starts_ms is None:  # the row was written before this column existed
         event_id, _, organizer, _, status, version, hash_key, created_ms, changed_ms, _ = columns
         event = Event(
             event_id, organizer, spec, hash_key, created_ms, changed_ms, EventStatus(status), version
@@ -262,9 +262,11 @@ class Dump:
         """Fill in the content of a document that is part of an uploaded file, which is stored outside
         SQLite.
         """
-        organizer, kind, part, _, _, about, *_, content = row
+        organizer, kind, part_id, _, _, file_id, *_, content = row
         return (
-            (*row[:-1], self._read_parts(organizer, about).get(part, content)) if kind == FILE_PART else row
+            (*row[:-1], self._read_parts(organizer, file_id).get(part_id, content))
+            if kind == FILE_PART
+            else row
         )
 
     def _query_pages(self, file: str, query: str) -> Iterator[Rows]:

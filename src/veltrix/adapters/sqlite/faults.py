@@ -82,7 +82,7 @@ async def is_damaged(path: Path) -> bool:
     cancelled = Event()
     try:
         return not await asyncio.to_thread(_quick_check, path, cancelled)
-    except sqlite3.Error as error:  # `unusable` closes the file, which would drop this process's locks
+    except sqlite3.Error as error:  # avoid `file_error`: its probe would drop this process's file locks
         if getattr(error, "sqlite_errorcode", 0) & 0xFF in DAMAGED:
             return True
         raise Unavailable(f"{path} cannot be read: {error}") from error

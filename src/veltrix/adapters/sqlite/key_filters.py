@@ -50,10 +50,10 @@ class KeyFilter:
         self._grow(expected)
 
     def __contains__(self, key: str) -> bool:
-        code = hash(key)
-        bits = _PATTERNS[code >> 48 & 4_095]
+        key_hash = hash(key)
+        bits = _PATTERNS[key_hash >> 48 & 4_095]
         for words, mask in self._parts:  # noqa: SIM110 - `any` takes twice as long
-            if words[code & mask] & bits == bits:
+            if words[key_hash & mask] & bits == bits:
                 return True
         return False
 
@@ -64,9 +64,9 @@ class KeyFilter:
         if self._free_capacity <= 0 and self._capacity < limits.LEDGER_KEYS_REMEMBERED:
             self._grow(3 * self._capacity)
         self._free_capacity -= 1
-        code = hash(key)
+        key_hash = hash(key)
         words, mask = self._parts[-1]
-        words[code & mask] |= _PATTERNS[code >> 48 & 4_095]
+        words[key_hash & mask] |= _PATTERNS[key_hash >> 48 & 4_095]
         return False
 
     def _grow(self, extra_keys: int) -> None:
@@ -81,9 +81,9 @@ class LedgerKeyFilters:
     Until the stored keys are loaded, every command and person counts as possibly present.
     """
 
-    def __init__(self, blocks: Blocks, newest: UnindexedDecisions) -> None:
+    def __init__(self, blocks: Blocks, unindexed: UnindexedDecisions) -> None:
         self.blocks = blocks
-        self.unindexed = newest
+        self.unindexed = unindexed
         self._complete = False
         self._commands = self._people = self._repeat_holders = KeyFilter(1)
         self._load_task: asyncio.Task[None] | None = None

@@ -53,33 +53,33 @@ def layout(name: str) -> Layout:
         connection.close()
 
 
-def upgrade_statements(connection: sqlite3.Connection, wanted: Layout) -> list[str]:
+def upgrade_statements(connection: sqlite3.Connection, expected: Layout) -> list[str]:
     """Return the statements that add missing tables, columns and indexes to the database."""
     tables = {name for name, _ in connection.execute(_TABLES)}
     indexes = {name for name, _ in connection.execute(_INDEXES)}
     statements: list[str] = []
-    for name, table in wanted.tables.items():
+    for name, table in expected.tables.items():
         if name not in tables:
             statements += [table.statement, *table.rows]
             continue
         for column in _missing_columns(connection, name, table):
             statements.append(f"ALTER TABLE {name} ADD COLUMN {table.columns[column]}")
-    return statements + [statement for name, statement in wanted.indexes.items() if name not in indexes]
+    return statements + [statement for name, statement in expected.indexes.items() if name not in indexes]
 
 
 def compatibility_views(
-    connection: sqlite3.Connection, wanted: Layout, replaced: Mapping[str, str]
+    connection: sqlite3.Connection, expected: Layout, fallbacks: Mapping[str, str]
 ) -> list[str]:
     """Return statements for temporary views that supply missing columns on a read-only connection.
 
-    A missing table gets a view only if `replaced` has a query for it. An empty substitute would let the copy
+    A missing table gets a view only if `fallbacks` has a query for it. An empty substitute would let the copy
     of a damaged file succeed.
     """
     tables = {name for name, _ in connection.execute(_TABLES)}
     statements = [
-        f"CREATE TEMP VIEW {name} AS {query}" for name, query in replaced.items() if name not in tables
+        f"CREATE TEMP VIEW {name} AS {query}" for name, query in fallbacks.items() if name not in tables
     ]
-    for name, table in wanted.tables.items():
+    for name, table in expected.tables.items():
         if name in tables and (missing_columns := _missing_columns(connection, name, table)):
             added = "".join(f", {_default(table.columns[column])} AS {column}" for column in missing_columns)
             statements.append(f"CREATE TEMP VIEW {name} AS SELECT *{added} FROM main.{name}")

@@ -83,7 +83,7 @@ FROM registrations r JOIN events e ON e.id = r.event
 WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms < ?2 AND r.hold_ends_ms <= ?3
 UNION ALL
 SELECT e.organizer, e.id, r.id, r.hold_number, e.ends_ms - 1, 0
-FROM events e CROSS JOIN registrations r ON +r.event = e.id  -- few events, and of them what is held
+FROM events e CROSS JOIN registrations r ON +r.event = e.id  -- start from the few ended events
 WHERE ?6 AND e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms < ?2
     AND r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms >= ?2
 """
@@ -99,6 +99,7 @@ SELECT organizer, id, '', 0, remind_ms, 1 FROM events
 WHERE ?5 AND remind_ms IS NOT NULL AND partition = ?1 AND remind_ms < ?2 AND starts_ms > ?2
 ORDER BY due_ms, 2, 3 LIMIT ?4
 """
+"""Selects rows of `Due`: (organizer, event, registration, hold number, due time, is a reminder)."""
 _CHANGED_MS: Final = "(CAST(unpacked(snapshot) AS TEXT) ->> '$.changed_ms')"
 _CAP_HOLD_ENDS: Final = tuple(
     f"""
@@ -118,7 +119,7 @@ WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms > ?2 AND
 )
 _KEYS_OF: Final = f"""
 SELECT id, key_id FROM decisions
-WHERE id IN ({by_people_query("SELECT ?1 AS it", "?4", "?5")})
+WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", "?4", "?5")})
     AND event = ?2 AND id & {NUMBER_MASK} < ?3 ORDER BY id
 """
 _UNACCEPTED_WITH_KEYS: Final = f"""
@@ -135,8 +136,7 @@ class SqliteLedger(SqliteQueries):
         self._clock = clock
         self._writer = None if database.read_only else Writer(database)
         self._committed_events: dict[str, Event] = {}
-        # Bloom filters that rule out unknown commands and people without a query. `_newest` caches the
-        # decisions that are not indexed yet, and `_blocks` lists the index's id ranges (`decision_index.py`).
+        # Bloom filters that rule out unknown commands and people without a query.
         self._key_filters = LedgerKeyFilters(self._blocks, self._newest)
         self._began_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
         if self._writer is not None:
@@ -177,10 +177,10 @@ class SqliteLedger(SqliteQueries):
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Take over a partition and attach it to `log`, which replaces a lost log."""
-        first = first_offset(log.generation)
+        start_offset = first_offset(log.generation)
         async with self._require_writer().transaction() as connection:
             self._committed_events.clear()
-            values = (term.epoch, term.revision, owner, log.partitions, partition, log.topic_id, first)
+            values = (term.epoch, term.revision, owner, log.partitions, partition, log.topic_id, start_offset)
             previous = connection.execute(_NEXT_OFFSET, (partition,)).fetchone()
             row = connection.execute(_REBIND, values).fetchone()
             if previous is not None and row is not None:
@@ -189,8 +189,8 @@ class SqliteLedger(SqliteQueries):
             if row is None:
                 query = "SELECT next_offset, topic_id FROM partitions WHERE partition = ?"
                 current = connection.execute(query, (partition,)).fetchone()
-                if current is not None and current[0] > first and current[1] != log.topic_id:
-                    raise Rejected(f"partition {partition} is at offset {current[0]}, past {first}")
+                if current is not None and current[0] > start_offset and current[1] != log.topic_id:
+                    raise Rejected(f"partition {partition} is at offset {current[0]}, past {start_offset}")
                 row = _insert_partition(connection, values, _INSERT_PARTITION_AT_OFFSET)
         await self._reload_key_filters()
         return head_of(row)
@@ -213,20 +213,20 @@ class SqliteLedger(SqliteQueries):
         return loaded
 
     async def commit(self, changes: Changes) -> None:
-        written = self._committed_events
+        stored_events = self._committed_events
 
         def build_statements(connection: sqlite3.Connection) -> Sequence[Statement]:
             possible_duplicates = self._key_filters.add(changes.decisions)
             statements = batches.statements_of(
                 connection,
                 changes,
-                written,
+                stored_events,
                 bool(first_decisions(connection, possible_duplicates, self._key_filters)),
                 self._clock.now_ms(),
                 self._steady_ms(),
             )
             for row in changes.events:
-                written.pop(row.event.id, None)  # until the commit's outcome is known
+                stored_events.pop(row.event.id, None)  # cached again after a successful commit
             return statements + index_statements(changes.partition, changes.old_offset, changes.new_offset)
 
         try:
@@ -337,7 +337,10 @@ class SqliteLedger(SqliteQueries):
 def _insert_partition(
     connection: sqlite3.Connection, values: tuple[object, ...], statement: str = _INSERT_PARTITION
 ) -> tuple[object, ...]:
-    """Insert the partition's first row. Raises `Fenced` if another process owns the partition."""
+    """Insert the partition's first row. Raises `Fenced` if another process owns the partition.
+
+    `values` begins with (epoch, revision, owner, partition count, partition).
+    """
     existing = connection.execute(
         "SELECT owner, epoch, revision FROM partitions WHERE partition = ?", (values[4],)
     ).fetchone()

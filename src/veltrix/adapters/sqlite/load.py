@@ -32,12 +32,12 @@ from veltrix.ports.ledger import ADDON_WAITING, Loaded
 
 _DECIDED: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
-WHERE id IN ({by_commands_query("SELECT value AS it FROM json_each(?1)", "?2", "?3")})
+WHERE id IN ({by_commands_query("SELECT value AS lookup_key FROM json_each(?1)", "?2", "?3")})
 """
 # CROSS JOIN fixes the join order: look up each wanted key, instead of searching the list for every row.
 _PEOPLE: Final = f"""
 SELECT DISTINCT r.id, r.event, r.person, r.active_seats
-FROM ({by_people_query("SELECT value AS it FROM json_each(?1)", "?2", "?3", holder=True)}) found
+FROM ({by_people_query("SELECT value AS lookup_key FROM json_each(?1)", "?2", "?3", holder=True)}) found
 CROSS JOIN decisions d ON d.id = found.id
 CROSS JOIN (SELECT id, event, person, active_seats FROM registrations WHERE {ACTIVE}) r
     ON r.id = d.subject AND r.person = d.person
@@ -133,10 +133,12 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
     """
-    missing, before = state.counters.unpaid_tickets, _LAST_ARRIVAL
-    while missing and (page := connection.execute(_NEWEST, (state.event.id, before, SCAN_ROWS)).fetchall()):
-        missing -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
-        before = page[-1][0]
+    uncounted, before_arrival = state.counters.unpaid_tickets, _LAST_ARRIVAL
+    while uncounted and (
+        page := connection.execute(_NEWEST, (state.event.id, before_arrival, SCAN_ROWS)).fetchall()
+    ):
+        uncounted -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
+        before_arrival = page[-1][0]
         await asyncio.sleep(0)
 
 

@@ -41,10 +41,7 @@ _SELECT = (
 
 @dataclass(slots=True)
 class _Append:
-    """One call of `append_all` that waits for its commit.
-
-    `done` receives the position of its first record.
-    """
+    """A pending call of `append_all`. After the commit, `future` receives its first record's position."""
 
     partition: int
     records: Sequence[Record]
@@ -117,15 +114,15 @@ class SqliteLog:
         assert len(records) <= limits.APPEND_BATCH_MAX, "the records must fit into one group"
         for record in records:
             check_record(record)
-        self._tail(partition)
+        self._tail(partition)  # validates the partition number
         loop = asyncio.get_running_loop()
-        done: asyncio.Future[Appended] = loop.create_future()
-        self._queue.append(_Append(partition, records, done))
+        future: asyncio.Future[Appended] = loop.create_future()
+        self._queue.append(_Append(partition, records, future))
         if self._group is None and not self._scheduled:
-            self._scheduled = True  # other appends of this event loop iteration go with it
+            self._scheduled = True  # other appends of this event loop iteration join the same group
             self._idle.clear()
             loop.call_soon(self._flush)
-        return await done
+        return await future
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Return committed records from `offset` on, waiting up to `wait_s` if there are none yet."""
@@ -213,9 +210,9 @@ class SqliteLog:
             self._idle.set()
 
     def _tail(self, partition: int) -> Tail:
-        """Return the partition's tail, which caches its offsets and newest records.
+        """Return the cache of the partition's offsets and newest records.
 
-        Raises `Rejected` if there is none.
+        Raises `Rejected` if the partition does not exist.
         """
         if not 0 <= partition < self._identity.partitions:
             raise Rejected(f"there is no partition {partition}; the log has {self._identity.partitions}")
@@ -243,18 +240,20 @@ class SqliteLog:
         return tail
 
     def _find_tail(self, partition: int) -> Tail:
-        low = partition << PARTITION_SHIFT
+        partition_base = partition << PARTITION_SHIFT
         first, last = self._reader.execute(
             "SELECT (SELECT min(id) FROM records WHERE id BETWEEN ?1 AND ?2), "
             "(SELECT max(id) FROM records WHERE id BETWEEN ?1 AND ?2)",
-            (low, low | _OFFSET_MASK),
+            (partition_base, partition_base | _OFFSET_MASK),
         ).fetchone()
         return Tail(0, 0) if last is None else Tail(first & _OFFSET_MASK, (last & _OFFSET_MASK) + 1)
 
     def _select(self, partition: int, offset: int, max_records: int) -> list[LogRecord]:
-        low = partition << PARTITION_SHIFT
+        partition_base = partition << PARTITION_SHIFT
         try:
-            rows = self._reader.execute(_SELECT, (low | offset, low | _OFFSET_MASK, max_records))
+            rows = self._reader.execute(
+                _SELECT, (partition_base | offset, partition_base | _OFFSET_MASK, max_records)
+            )
             records: list[LogRecord] = []
             size = 0
             for key, append_ms, value, trace, reply_to in islice(rows, max_records):

@@ -115,33 +115,31 @@ class SqliteNotices(SqliteDeliveries):
         return 0 if row is None else row[0]
 
     async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
-        count_changes: StatusDeltas = Counter()
+        deltas: StatusDeltas = Counter()
         erased: list[str] = []
         if planned.erased:
             await self._index_recipients()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             _advance_inbox(connection, partition, after_seq, upto_seq)
-            self._add(planned.notices, count_changes, at_once=bool(planned.erased))
+            self._add(planned.notices, deltas, at_once=bool(planned.erased))
             connection.executemany(_ADD_JOB, map(_job_row, planned.jobs))
             for event, person in planned.erased:
-                erased += _suppress(connection, event, person, count_changes)
-        self._count(counts, count_changes)
+                erased += _suppress(connection, event, person, deltas)
+        self._count(counts, deltas)
         return erased
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[Claimed]:
-        count_changes: StatusDeltas = Counter()
+        deltas: StatusDeltas = Counter()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            claimed, wrote = claim(
-                connection, now_ms, limit, lease_ms, allowed, count_changes, self._writer.defer
-            )
+            claimed, wrote = claim(connection, now_ms, limit, lease_ms, allowed, deltas, self._writer.defer)
             if not wrote:
                 self._writer.rollback()
-        self._count(counts, count_changes)
+        self._count(counts, deltas)
         return claimed
 
     async def correct_times(self, now_ms: int) -> int:
@@ -152,13 +150,13 @@ class SqliteNotices(SqliteDeliveries):
         return notices
 
     async def finish(self, results: Sequence[Result]) -> int:
-        count_changes: StatusDeltas = Counter()
+        deltas: StatusDeltas = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            recorded = finish(connection, results, count_changes, self._writer.defer)
+            recorded = finish(connection, results, deltas, self._writer.defer)
             if not recorded:
                 self._writer.rollback()
-        self._count(counts, count_changes)
+        self._count(counts, deltas)
         return recorded
 
     async def jobs(self, limit: int) -> list[FanOut]:
@@ -169,7 +167,7 @@ class SqliteNotices(SqliteDeliveries):
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
         """Add a page of a job's notices, and move its cursor to `upto_arrival`. None finishes the job."""
-        count_changes: StatusDeltas = Counter()
+        deltas: StatusDeltas = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             where = "WHERE partition = ? AND seq = ? AND after_arrival = ?"
@@ -182,8 +180,8 @@ class SqliteNotices(SqliteDeliveries):
                 ).rowcount
             if changed_rows != 1:
                 raise Fenced(f"job {job.partition}/{job.seq} is no longer at arrival {job.after_arrival}")
-            self._add(notices, count_changes)
-        self._count(counts, count_changes)
+            self._add(notices, deltas)
+        self._count(counts, deltas)
 
     async def of_registration(self, registration: str) -> list[tuple[Notice, NoticeStatus, int, str]]:
         query = (
@@ -198,31 +196,31 @@ class SqliteNotices(SqliteDeliveries):
         ]
 
     async def hold(self, partition: int, upto_seq: int) -> int:
-        count_changes: StatusDeltas = Counter()
+        deltas: StatusDeltas = Counter()
         total = 0
-        planned_upto = max(upto_seq, self._holds.get(partition, 0))
+        held_upto_seq = max(upto_seq, self._holds.get(partition, 0))
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            connection.execute("INSERT OR REPLACE INTO holds VALUES (?, ?)", (partition, planned_upto))
+            connection.execute("INSERT OR REPLACE INTO holds VALUES (?, ?)", (partition, held_upto_seq))
             for status in sorted(_OPEN):
                 held = connection.execute(_HOLD, (HELD, partition, upto_seq, status)).rowcount
-                count_changes[status] -= held
-                count_changes["unknown"] += held
+                deltas[status] -= held
+                deltas["unknown"] += held
                 total += held
-        self._holds[partition] = planned_upto
-        self._count(counts, count_changes)
+        self._holds[partition] = held_upto_seq
+        self._count(counts, deltas)
         return total
 
     async def release(self, *, send: bool) -> int:
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            released, ordered = connection.execute(_COUNT_HELD).fetchone()
+            released, ordered_count = connection.execute(_COUNT_HELD).fetchone()
             connection.execute(_SEND_HELD if send else _DROP_HELD)
             if released and not send:
                 advance_queues(connection, 0)  # time 0 makes the next notices due immediately
-        count_changes = {"unknown": -ordered, "pending": ordered}
+        deltas_if_sent = {"unknown": -ordered_count, "pending": ordered_count}
         self._count(
-            counts, Counter(count_changes if send else {"unknown": -released, "suppressed": released})
+            counts, Counter(deltas_if_sent if send else {"unknown": -released, "suppressed": released})
         )
         return int(released)
 
@@ -255,16 +253,17 @@ class SqliteNotices(SqliteDeliveries):
                 self._writer.defer(partial(_index_recipient_range, after=last_indexed, upto=upto))
 
     def _is_held(self, notice: Notice, now_ms: int) -> bool:
-        """Return whether a hold covers the notice.
+        """Return whether the notice must be held, because it may have been sent before a restore.
 
-        Follow-ups, such as payment reminders, have a negative partition, and are exempt if not due yet.
+        `_holds` maps each partition to the last fact whose notices are held. Scheduled mails, such as payment
+        reminders, have a negative partition, and are exempt if not due yet.
         """
         fact_partition = fact_partition_of(notice.partition) if self._holds else None
         if fact_partition is None or notice.seq > self._holds.get(fact_partition, 0):
             return False
         return notice.partition >= 0 or notice.first_due_ms <= now_ms
 
-    def _add(self, notices: Sequence[Notice], count_changes: StatusDeltas, *, at_once: bool = False) -> None:
+    def _add(self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False) -> None:
         """Insert notices, now or with the COMMIT. Existing ones are left as they are."""
         now_ms = self._clock.now_ms()
         due = [notice for notice in notices if not self._is_held(notice, now_ms)]
@@ -276,9 +275,9 @@ class SqliteNotices(SqliteDeliveries):
 
         def insert(connection: sqlite3.Connection) -> None:
             for row in held:
-                count_changes["unknown"] += connection.execute(_ADD_HELD, (*row, HELD, now_ms)).rowcount
+                deltas["unknown"] += connection.execute(_ADD_HELD, (*row, HELD, now_ms)).rowcount
             for statement, values in rows_statements(_ADD, rows, _IGNORE_DUPLICATES, _ADD_VALUES):
-                count_changes["pending"] += connection.execute(statement, values).rowcount
+                deltas["pending"] += connection.execute(statement, values).rowcount
 
         if at_once:
             insert(self._writer.connection)
@@ -313,14 +312,12 @@ def _job_row(job: FanOut) -> tuple[Any, ...]:
     )
 
 
-def _suppress(
-    connection: sqlite3.Connection, event: str, person: str, count_changes: StatusDeltas
-) -> list[str]:
+def _suppress(connection: sqlite3.Connection, event: str, person: str, deltas: StatusDeltas) -> list[str]:
     """Suppress a person's open notices; returns the ids of all their notices."""
     rows = connection.execute(_OF_PERSON, (person, event)).fetchall()
     for place, _, status in rows:
         if status in _OPEN:
             connection.execute(_SUPPRESS, (place,))
-            count_changes[status] -= 1
-            count_changes["suppressed"] += 1
+            deltas[status] -= 1
+            deltas["suppressed"] += 1
     return [notice for _, notice, _ in rows]

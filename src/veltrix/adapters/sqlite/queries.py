@@ -59,13 +59,14 @@ WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS 
 _ENTRIES: Final = "SELECT snapshot FROM registrations WHERE event = ? AND status <> 'unverified'"
 _DECISION: Final = (
     f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN "
-    f"({by_commands_query('SELECT ?1 AS it', '?2', '?3')})"
+    f"({by_commands_query('SELECT ?1 AS lookup_key', '?2', '?3')})"
 )
 _HISTORY: Final = f"""
 SELECT {DECISION_COLUMNS},
     (SELECT data FROM facts WHERE id = d.id >> {PARTITION_SHIFT} << {PARTITION_SHIFT} | d.own_seq)
 FROM decisions d
-WHERE id IN ({by_people_query("SELECT ?1 AS it", "?5", "?6")}) AND event = ?2 AND id & {NUMBER_MASK} > ?3
+WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", "?5", "?6")})
+    AND event = ?2 AND id & {NUMBER_MASK} > ?3
 ORDER BY id LIMIT ?4
 """
 TAKEN_SEATS: Final = "SELECT spot, seat FROM spots WHERE event = ?"
@@ -86,6 +87,10 @@ SELECT asked.value ->> 0, (
         AND r.status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')
     ORDER BY r.arrival LIMIT 1
 ) FROM json_each(?1) asked
+"""
+"""Finds the same person's first active registration before each [id, event, person, arrival] in ?1.
+
+?2 lists the index's blocks, and ?3 the ids of unindexed decisions.
 """
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM partitions WHERE partition = ?"
 _FACTS_OF: Final = f"""
@@ -122,7 +127,7 @@ _OF_PERSON: Final = f"""
 SELECT r.snapshot
 FROM (
     SELECT DISTINCT subject FROM decisions
-    WHERE id IN ({by_people_query("SELECT ?2 AS it", "?4", "?5", holder=True)})
+    WHERE id IN ({by_people_query("SELECT ?2 AS lookup_key", "?4", "?5", holder=True)})
 )
 CROSS JOIN registrations r ON r.id = subject
 WHERE r.event = ?1 AND r.person = ?2 AND r.arrival > ?3 ORDER BY r.arrival
@@ -330,7 +335,7 @@ class SqliteQueries:
             connection.execute("SELECT count(*) FROM partitions").fetchone()  # pins the read snapshot
             for table, query in _ROWS:
                 if table == "spots" and not connection.execute("PRAGMA table_info(spots)").fetchall():
-                    continue  # a file of an earlier release, opened read-only
+                    continue  # the file predates this table, and is opened read-only
                 cursor = connection.execute(query)
                 while page := cursor.fetchmany(SCAN_ROWS):
                     for row in page:

@@ -49,7 +49,8 @@ _FILL: Final = tuple(
 FILL_RANGE: Final = tuple(sql.format(range="AND id >= ? AND id < ?") for sql in _FILL)
 """Statements that add the decisions between two ids to the index tables."""
 
-# Up to version 2, ordinary indexes were used instead. Programs of version 1 cannot read compressed JSON.
+# Schema version 3 replaced ordinary indexes with the index tables. Version 2 needs no migration: it only
+# locks out releases that cannot read compressed JSON.
 _FROM_VERSION_2: Final = (
     *(sql.format(range="") for sql in _FILL),
     *(

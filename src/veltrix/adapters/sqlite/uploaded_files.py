@@ -37,10 +37,10 @@ def needed_names(directory: Path) -> set[str]:
     }
 
 
-def read_parts(directory: Path, organizer: str, about: str) -> dict[str, bytes]:
+def read_parts(directory: Path, organizer: str, upload_id: str) -> dict[str, bytes]:
     """Return an upload's parts by document id, or an empty dict if its file is missing or damaged."""
     try:
-        content = (directory / FILES / _file_name(organizer, about)).read_bytes()
+        content = (directory / FILES / _file_name(organizer, upload_id)).read_bytes()
         return msgspec.msgpack.decode(content, type=dict[str, bytes])
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
@@ -59,25 +59,25 @@ def migrate_uploads_to_files(directory: Path) -> None:
         database.execute("PRAGMA wal_autocheckpoint = 1000")
         uploads = database.execute(f"{_UPLOADS} AND length(content) > 0").fetchall()
         for upload in uploads:
-            organizer, about = upload
+            organizer, upload_id = upload
             parts = dict(database.execute(f"SELECT id, content FROM documents {where}", upload))
-            write_parts(directory, organizer, about, parts)
+            write_parts(directory, organizer, upload_id, parts)
             database.execute(f"UPDATE documents SET content = x'' {where}", upload)
         if uploads:
             database.execute("VACUUM")
 
 
-def write_parts(directory: Path, organizer: str, about: str, parts: dict[str, bytes]) -> None:
+def write_parts(directory: Path, organizer: str, upload_id: str, parts: dict[str, bytes]) -> None:
     try:
         (directory / FILES).mkdir(0o700, exist_ok=True)
-        write_durably(directory / FILES / _file_name(organizer, about), msgspec.msgpack.encode(parts))
+        write_durably(directory / FILES / _file_name(organizer, upload_id), msgspec.msgpack.encode(parts))
     except OSError as error:
         raise Unavailable(f"{directory / FILES} cannot be written: {error.strerror}") from error
 
 
-def delete_parts(directory: Path, organizer: str, about: str) -> None:
-    (directory / FILES / _file_name(organizer, about)).unlink(missing_ok=True)
+def delete_parts(directory: Path, organizer: str, upload_id: str) -> None:
+    (directory / FILES / _file_name(organizer, upload_id)).unlink(missing_ok=True)
 
 
-def _file_name(organizer: str, about: str) -> str:
-    return sha256(f"{organizer}/{about}".encode()).hexdigest()[:32]
+def _file_name(organizer: str, upload_id: str) -> str:
+    return sha256(f"{organizer}/{upload_id}".encode()).hexdigest()[:32]

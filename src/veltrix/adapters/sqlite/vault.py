@@ -4,7 +4,7 @@ Data is erased by destroying its key, so no copy of a destroyed key may remain o
 holds the byte 1 followed by the key, or only zeros once the key is destroyed.
 
 Each key has a row of fixed size and is destroyed by overwriting it in place. No row changes its size, and
-only rows far behind the last key are deleted, so SQLite never copies a key to another page. The write-ahead
+only rows far past the live keys are deleted, so SQLite never copies a key to another page. The write-ahead
 log does contain copies, so it is truncated before `destroy` returns. If a reader such as a backup prevents
 that, it is truncated as soon as possible.
 """

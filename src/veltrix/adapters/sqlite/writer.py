@@ -83,7 +83,7 @@ def rows_statement(
 def rows_statements(
     head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*"
 ) -> list[Statement]:
-    """Build as few `rows_statement` inserts as possible for any number of rows, including none."""
+    """Build as few INSERT statements as possible for any number of rows, including none."""
     if not rows:
         return []
     batch_rows = min(ROWS_MAX, VALUES_MAX // len(rows[0]))
@@ -151,10 +151,10 @@ class Writer:
             if self.connection.in_transaction:
                 await self.commit()
 
-    async def run(self, prepared: Callable[[sqlite3.Connection], Sequence[Statement]]) -> None:
+    async def run(self, build: Callable[[sqlite3.Connection], Sequence[Statement]]) -> None:
         """Run one transaction in the thread, preferably a single statement; returns once it is durable.
 
-        `prepared` is called for the statements when the connection is free. Raises `ConstraintViolation` if a
+        `build` is called for the statements when the connection is free. Raises `ConstraintViolation` if a
         constraint is violated, `Rejected` for values that SQLite cannot store, `Unavailable`, or
         `OutcomeUnknown`.
         """
@@ -164,7 +164,7 @@ class Writer:
             if self._closed:
                 raise Unavailable(f"{self._name} is closed")
             try:
-                statements = prepared(self.connection)
+                statements = build(self.connection)
             except (sqlite3.Error, MemoryError, OverflowError, UnicodeError, TypeError) as error:
                 raise self._to_port_error(error) from error
             failure = await _until_done(lambda done: self.run_soon(statements, done))

@@ -33,15 +33,15 @@ Handler = Callable[[Any], Any]
 
 
 class Link(asyncio.Protocol):
-    """One end of the connection. `handlers` is keyed by message kind; `ended` is called on disconnect.
+    """One end of the connection. `handlers` is keyed by message kind; `on_lost` is called on disconnect.
 
     A message is (kind, request id, payload), where the id 0 means that no response is expected.
     Payloads must be encodable by msgpack; use `pickled` for other values.
     """
 
-    def __init__(self, handlers: Mapping[str, Handler], ended: Callable[[], None]) -> None:
+    def __init__(self, handlers: Mapping[str, Handler], on_lost: Callable[[], None]) -> None:
         self._handlers = handlers
-        self._on_lost = ended
+        self._on_lost = on_lost
         self._loop = asyncio.get_running_loop()
         self._received = bytearray()
         self._outgoing: list[tuple[str, int, Any]] = []

@@ -64,9 +64,9 @@ class RemoteLog:
         loop = asyncio.get_running_loop()
         if not self._waiting:
             loop.call_soon(self._send)
-        done: asyncio.Future[Appended] = loop.create_future()
-        self._waiting.setdefault(partition, []).append((record.value, record.trace, done))
-        return await done
+        future: asyncio.Future[Appended] = loop.create_future()
+        self._waiting.setdefault(partition, []).append((record.value, record.trace, future))
+        return await future
 
     def _send(self) -> None:
         waiting, self._waiting = self._waiting, {}
@@ -96,13 +96,13 @@ def _resolve_appends(partition: int, appends: Sequence[_Append], response: async
     """Complete the futures of a batch of appends with their offsets, or with the error."""
     error = response.exception()
     first, append_ms = (0, 0) if error is not None else response.result()
-    for offset, (_, _, done) in enumerate(appends, first):
-        if done.done():
+    for offset, (_, _, future) in enumerate(appends, first):
+        if future.done():
             continue
         if error is None:
-            done.set_result(Appended(partition, offset, append_ms))
+            future.set_result(Appended(partition, offset, append_ms))
         else:
-            done.set_exception(type(error)(str(error)))
+            future.set_exception(type(error)(str(error)))
 
 
 class RemoteReplies:
@@ -137,15 +137,15 @@ class _HttpProcess:
         self._status = Status({}, "", ())
         self._stop = asyncio.Event()
 
-    async def run(self, connection: int) -> None:
+    async def run(self, parent_fd: int) -> None:
         """Serve until the main process requests a stop or exits."""
-        facts = FactDecoder()
+        decoder = FactDecoder()
         handlers: dict[str, Handler] = {
-            "replies": lambda content: self._replies.receive(facts.replies(content)),
-            "facts": lambda content: self._feed.hand_out(facts.published(content)),
+            "replies": lambda content: self._replies.receive(decoder.replies(content)),
+            "facts": lambda content: self._feed.hand_out(decoder.published(content)),
             "status": lambda content: self._update_status(unpickled(content)),
         }
-        link = await connect_to_parent(connection, handlers, self._metrics, self._stop)
+        link = await connect_to_parent(parent_fd, handlers, self._metrics, self._stop)
         setup: Setup = unpickled(await link.request("setup", None))
         logging = setup.config.logging
         configure(logging.level, logging.format, sys.stderr)
@@ -238,12 +238,14 @@ def _per_process_config(config: Config, processes: int) -> Config:
 
 def main() -> None:
     """Run the process. Arguments are file descriptors: parent link, rate limit memory, then listeners."""
-    connection, times, *listeners = map(int, sys.argv[1:])
+    parent_fd, rate_limit_fd, *listeners = map(int, sys.argv[1:])
     raise_file_limit()
 
     async def run() -> None:
-        process = _HttpProcess([inherited_socket(descriptor) for descriptor in listeners], SharedTimes(times))
-        await process.run(connection)
+        process = _HttpProcess(
+            [inherited_socket(descriptor) for descriptor in listeners], SharedTimes(rate_limit_fd)
+        )
+        await process.run(parent_fd)
 
     run_on_fast_loop(run())
 

@@ -91,14 +91,14 @@ class OpenCommands:
 class HttpProcesses:
     """A pool of processes that serve HTTP on one listening socket.
 
-    The optional `notices` process sends mails and webhooks. It is launched with the pool and receives the
+    The optional `notice_process` sends mails and webhooks. It is launched with the pool and receives the
     same facts, and its metrics are merged with the pool's.
     """
 
     def __init__(
-        self, listener: socket.socket, count: int, directory: Path, notices: NoticeProcess | None
+        self, listener: socket.socket, count: int, directory: Path, notice_process: NoticeProcess | None
     ) -> None:
-        self.notices = notices
+        self.notices = notice_process
         self._listener = listener
         self._count = count
         self._resources: asyncio.Future[ParentResources] = asyncio.get_running_loop().create_future()
@@ -121,7 +121,7 @@ class HttpProcesses:
         self._rate_limit_file = shared_file(directory)
 
     async def launch(self) -> None:
-        """Start the processes, which wait for `offer`."""
+        """Start the processes, which wait for `provide_resources`."""
         await self._pool.launch()
         if self.notices is not None:
             await self.notices.pool.launch()
@@ -186,9 +186,11 @@ class HttpProcesses:
             resources = await asyncio.shield(self._resources)
             replies = MemoryReplies(address, resources.addresses)
             replies.listen(lambda batch: self._reply(address, batch))
-            log = resources.ports.log.identity
+            log_identity = resources.ports.log.identity
             return pickled(
-                Setup(resources.config, resources.port, log, address, self._count, resources.status())
+                Setup(
+                    resources.config, resources.port, log_identity, address, self._count, resources.status()
+                )
             )
 
         async def append(value: Sequence[Any]) -> tuple[int, int]:

@@ -49,16 +49,21 @@ class HeldRequestCount:
         return self._count if now_s - self._updated_s <= _COUNT_TTL_S else 0
 
 
-async def _run(connection: int) -> None:
+async def _run(parent_fd: int) -> None:
     """Plan and send notices until the main process requests a stop or exits."""
     clock, entropy = SystemClock(), SystemEntropy()
-    metrics, feed, facts, held = embedded_metrics(clock), MemoryFeed(), FactDecoder(), HeldRequestCount()
+    metrics, feed, decoder, held_requests = (
+        embedded_metrics(clock),
+        MemoryFeed(),
+        FactDecoder(),
+        HeldRequestCount(),
+    )
     stop = asyncio.Event()
     handlers: dict[str, Handler] = {
-        "facts": lambda content: feed.hand_out(facts.published(content)),
-        "held": lambda count: held.update(count, time.monotonic()),
+        "facts": lambda content: feed.hand_out(decoder.published(content)),
+        "held": lambda count: held_requests.update(count, time.monotonic()),
     }
-    link = await connect_to_parent(connection, handlers, metrics, stop)
+    link = await connect_to_parent(parent_fd, handlers, metrics, stop)
     config, port = unpickled(await link.request("setup", None))
     configure(config.logging.level, config.logging.format, sys.stderr)
 
@@ -77,7 +82,7 @@ async def _run(connection: int) -> None:
         )
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
         service = build_notification_service(
-            config, port, ports, lambda: held.count(time.monotonic()), metrics, tracer, stack
+            config, port, ports, lambda: held_requests.count(time.monotonic()), metrics, tracer, stack
         )
         await service.start()
         async with monitored_event_loop(metrics):

@@ -30,7 +30,7 @@ class NoticeProcess:
 
     def __init__(self) -> None:
         module = "veltrix.app.notice_process.child"
-        self.pool = Pool(Kind("notices", module, _STOP_TIMEOUT_S, self._handlers, _on_child_exit), 1)
+        self.pool = Pool(Kind("notices", module, _STOP_TIMEOUT_S, self._handlers, _on_child_exit), count=1)
         self._setup = b""
         self._ports: RegistrationPorts | None = None
         self._started = asyncio.Event()

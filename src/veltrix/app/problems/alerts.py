@@ -83,15 +83,15 @@ class OperatorAlerts:
         """
         self._update_open_problems()
         if self._stored is None:
-            with suppress(PortError, OSError):  # an alert may be about this store
+            with suppress(PortError, OSError):  # alerts must go out even if this store is broken
                 self._stored = await self.store.load()
                 self._announced = self._stored | self._announced
-        informed = [await self._send_alerts(name) for name in self.destinations]
+        up_to_date = [await self._send_alerts(name) for name in self.destinations]
         if self._announced != self._stored and self._stored is not None:
             with suppress(PortError, OSError):
                 await self.store.save(self._announced)
                 self._stored = dict(self._announced)
-        if any(informed) or not informed:
+        if any(up_to_date) or not up_to_date:
             await self.heartbeat()
 
     def _update_open_problems(self) -> None:
@@ -113,20 +113,20 @@ class OperatorAlerts:
     async def _send_alerts(self, name: str) -> bool:
         """Send new and resolved problems to a destination in one message. Return whether it is up to date."""
         announced = self._announced.get(name, [])
-        known = set(map(_identity, announced))
-        begun = [problem for key, problem in self._open.items() if key not in known]
-        ended = list(filter(self._has_ended, announced))
-        if not begun and not ended:
+        announced_keys = set(map(_identity, announced))
+        new_problems = [problem for key, problem in self._open.items() if key not in announced_keys]
+        resolved = list(filter(self._has_ended, announced))
+        if not new_problems and not resolved:
             return True
-        parts = [self._describe(problem) for problem in begun]
-        parts += [f"Resolved: {problem.subject}" for problem in ended]
-        subject = f"Problem: {begun[0].subject}" if begun else parts[0]
+        parts = [self._describe(problem) for problem in new_problems]
+        parts += [f"Resolved: {problem.subject}" for problem in resolved]
+        subject = f"Problem: {new_problems[0].subject}" if new_problems else parts[0]
         try:
             await self.destinations[name](subject, "\n\n".join(parts))
         except PortError as error:
             _log.warning("alert_not_sent", setting=name, error=str(error))
             return False
-        self._announced[name] = [problem for problem in announced if problem not in ended] + begun
+        self._announced[name] = [problem for problem in announced if problem not in resolved] + new_problems
         return True
 
     def _describe(self, problem: Diagnosis) -> str:

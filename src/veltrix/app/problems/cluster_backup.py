@@ -14,7 +14,8 @@ from veltrix.manual import MANUAL
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 
-# PostgreSQL counts no failure if the command hangs or does not exist. Then a finished segment keeps waiting.
+# Returns a row if archiving fails. PostgreSQL records no failure if `archive_command` hangs or does not
+# exist, so this also matches when a finished WAL segment is waiting and nothing was archived for $1 seconds.
 _ARCHIVE_FAILS: Final = """
 SELECT FROM pg_stat_archiver WHERE current_setting('archive_mode') <> 'off' AND (
     last_failed_time > coalesce(last_archived_time, '-infinity')

@@ -100,7 +100,7 @@ class PaymentCheck:
         self._payments = RecordStore(documents, signer, entropy, _PAYMENT_KIND, PaymentRecord)
         self._clock = clock
         self._providers = providers
-        self._worked_ms: dict[str, int] = {}  # the time of each organizer's last successful probe
+        self._worked_ms: dict[str, int] = {}  # of the probes, by organizer
         self._failing: set[str] = set()  # organizers whose account is probed until it works again
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
@@ -131,10 +131,10 @@ class PaymentCheck:
 
     async def _has_failed_checkout(self, organizer: str) -> bool:
         """Return whether a checkout since the last successful probe was refused or is overdue to open."""
-        late_ms = self._clock.now_ms() - limits.CHECKOUT_OVERDUE_MS
+        overdue_before_ms = self._clock.now_ms() - limits.CHECKOUT_OVERDUE_MS
         return any(
             payment.value.problem
-            or (payment.value.stage is Stage.WAITING and payment.document.created_ms < late_ms)
+            or (payment.value.stage is Stage.WAITING and payment.document.created_ms < overdue_before_ms)
             for payment in await self._payments.page(organizer, limits.PROBLEM_PAYMENTS_READ)
             if payment.document.created_ms >= self._worked_ms.get(organizer, 0)
         )

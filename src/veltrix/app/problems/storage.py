@@ -17,7 +17,7 @@ from veltrix.observability.problems import ProblemKind
 from veltrix.ports.system import Clock
 
 LATEST_BACKUP: Final = "backed-up"
-"""The file in the data directory that names the latest good backup. Its time is that of the backup."""
+"""The file in the data directory that names the latest good backup. Its mtime is the backup's time."""
 FAILED_BACKUP: Final = "backup-failed"
 """The file that has the error of a failed backup, until a backup succeeds."""
 
@@ -48,7 +48,7 @@ class StorageChecks:
                 # Space the scans so that they take only a fixed share of the time.
                 self._next_scan_s = began_s + took_s / limits.DATABASE_SCAN_TIME_SHARE
         for path in self._damaged:
-            # `damaged` builds an error whose message has the form "problem; remedy".
+            # The error's message has the form "problem; remedy".
             problem, _, remedy = str(damaged(path)).partition("; ")
             yield Diagnosis(ProblemKind.DATABASE, problem, remedy)
 

@@ -55,7 +55,8 @@ def begin_generation(directory: Path, inherited_ms: int) -> None:
     time of the restore, so the later of two restored copies wins. The replica itself is not changed.
     """
     claim = Claim.load(directory)
-    if claim.inherited_ms and not claim.session.started_ms:  # a repeated restore has added its own commands
+    # If the restore is repeated, keep the first value: the log now also has the first restore's commands.
+    if claim.inherited_ms and not claim.session.started_ms:
         inherited_ms = claim.inherited_ms
     generation = max(int(time.time() * 1000), claim.session.generation + 1)
     Claim(Session(generation), inherited_ms).save(directory)

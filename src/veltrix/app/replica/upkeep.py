@@ -38,16 +38,16 @@ async def _replicating(directory: Path, replica: Replica | None) -> AsyncIterato
         Status.delete(directory)
         yield
         return
-    loop, task, logged = asyncio.get_running_loop(), asyncio.current_task(), ""
+    loop, task, last_error = asyncio.get_running_loop(), asyncio.current_task(), ""
     assert task is not None, "this is a coroutine"
     replicator = Replicator(replica, lambda: loop.call_soon_threadsafe(task.cancel))
 
     def report() -> None:
-        nonlocal logged
+        nonlocal last_error
         error = replicator.status.error
-        if error and not logged:
+        if error and not last_error:
             _log.error("replica_failed", error=error)
-        logged = error
+        last_error = error
         replicator.status.save(directory)
 
     async with _repeating(report, limits.REPLICA_STATUS_S):

@@ -43,8 +43,8 @@ class Checkpoints:
             self._prepare(name)
 
     def is_fatal(self, name: str, line: str) -> bool:
-        """Return whether a Litestream log line about database `name` requires a restart, which here it
-        never does.
+        """Return whether a log line about database `name` requires restarting Litestream (by default,
+        never).
         """
         return False
 

@@ -63,9 +63,11 @@ class GuardedCheckpoints(Checkpoints):
         for name, file in self._files.items():
             _, frames, _ = self._writers[name].execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
             if frames >= file.checkpoint_pages and not self.is_snapshot_pending(daemon, name):
-                daemon.capture(file.path, limits.REPLICA_UPLOAD_S)  # leaves little to do while writers wait
+                # Capture most frames now, so that the restart blocks writers only briefly.
+                daemon.capture(file.path, limits.REPLICA_UPLOAD_S)
                 self.restart_wal(daemon, name)
-                daemon.capture(file.path, limits.REPLICA_UPLOAD_S)  # before its position is overwritten
+                # Capture again before new frames overwrite Litestream's last position in the WAL.
+                daemon.capture(file.path, limits.REPLICA_UPLOAD_S)
 
     def is_snapshot_pending(self, daemon: Daemon, name: str) -> bool:
         """Return whether the file's snapshot is due, or any snapshot is running.
@@ -73,9 +75,12 @@ class GuardedCheckpoints(Checkpoints):
         Litestream considers a snapshot of each file at startup and once a day. Its log shows when a snapshot
         begins, but only its stack traces reliably show that it has ended.
         """
-        soon_s = time.time() + limits.REPLICA_LOCK_S
-        due_s = max(self._started_s, soon_s - soon_s % limits.REPLICA_SNAPSHOT_S)
-        if self._snapshots_s.get(name, 0) < due_s and soon_s < due_s + limits.REPLICA_SNAPSHOT_ROUND_S:
+        lock_deadline_s = time.time() + limits.REPLICA_LOCK_S
+        due_s = max(self._started_s, lock_deadline_s - lock_deadline_s % limits.REPLICA_SNAPSHOT_S)
+        if (
+            self._snapshots_s.get(name, 0) < due_s
+            and lock_deadline_s < due_s + limits.REPLICA_SNAPSHOT_ROUND_S
+        ):
             return True
         return b"Snapshot" in daemon.request("/debug/pprof/goroutine?debug=1", None, limits.REPLICA_REQUEST_S)
 
@@ -124,8 +129,8 @@ class TolerantLitestream(Litestream):
         """Restore from a local copy of only the complete uploads, because Litestream cannot skip a file."""
         file, uploads = self.files[name], self.uploads(name)
         if isinstance(point, str):
-            at = datetime.fromisoformat(point)
-            point = max((upload.last for upload in uploads if upload.created < at), default=0)
+            restore_time = datetime.fromisoformat(point)
+            point = max((upload.last for upload in uploads if upload.created < restore_time), default=0)
         with tempfile.TemporaryDirectory(dir=target.parent) as directory:
             for upload in _complete_chain(file, uploads, point):
                 path = Path(directory, file.path_of(upload))
@@ -152,17 +157,17 @@ def is_complete(file: ReplicatedFile, upload: Upload) -> bool:
 
 
 def _complete_chain(file: ReplicatedFile, uploads: set[Upload], transaction: int) -> Iterator[Upload]:
-    """The complete files that lead to `transaction`, up to the first gap."""
+    """Yield the complete files needed to restore `transaction`, in order, stopping at the first gap."""
     preferred = sorted(
         uploads, key=lambda upload: (upload.level == SNAPSHOT, upload.last, upload.level), reverse=True
     )
-    reached = 0
+    last_covered = 0
     while True:
-        following = (
-            upload for upload in preferred if upload.first <= reached + 1 <= upload.last <= transaction
+        candidates = (
+            upload for upload in preferred if upload.first <= last_covered + 1 <= upload.last <= transaction
         )
-        chosen = next((upload for upload in following if is_complete(file, upload)), None)
+        chosen = next((upload for upload in candidates if is_complete(file, upload)), None)
         if chosen is None:
             return
         yield chosen
-        reached = chosen.last
+        last_covered = chosen.last

@@ -42,7 +42,7 @@ _POLL_S: Final = 0.05
 
 
 class Upload(NamedTuple):
-    """A replica file with transactions `first` to `last`. Higher levels merge the files of level 0."""
+    """A replica file with a range of transactions. Higher levels merge the files of level 0."""
 
     level: int
     last: int
@@ -103,12 +103,12 @@ class Litestream:
 
     def restore(self, name: str, target: Path, point: int | str, timeout_s: float | None = None) -> None:
         """Restore a file to `point`, a transaction id or an RFC 3339 time, without changing the replica."""
-        choice = ("-txid", f"{point:016x}") if isinstance(point, int) else ("-timestamp", point)
-        self._run("restore", name, timeout_s, "-o", str(target), *choice)
+        point_option = ("-txid", f"{point:016x}") if isinstance(point, int) else ("-timestamp", point)
+        self._run("restore", name, timeout_s, "-o", str(target), *point_option)
 
     @contextmanager
     def daemon(self, supervision: Supervision) -> Iterator[Daemon]:
-        for file in self.files.values():  # the positions of the previous session
+        for file in self.files.values():  # delete the local state of Litestream's previous run
             shutil.rmtree(file.path.with_name(f".{file.path.name}-litestream"), ignore_errors=True)
         with (
             self._config_file(supervision.log_level, supervision.busy_timeout) as config,
@@ -156,7 +156,7 @@ class Litestream:
                 "socket": {"enabled": True, "path": f"{directory}/socket"},
                 "levels": [{"interval": f"{interval_s}s"} for interval_s in (compaction_s, snapshot_s / 48)],
                 "l0-retention": f"{4 * compaction_s}s",
-                "l0-retention-check-interval": f"{snapshot_s / 48}s",  # two requests for each file
+                "l0-retention-check-interval": f"{snapshot_s / 48}s",  # a check costs 2 requests per file
                 "snapshot": {"interval": f"{snapshot_s}s", "retention": _NEVER},
                 "shutdown-sync-timeout": "0s",
                 "logging": {"level": log_level, "stderr": True},
@@ -209,7 +209,7 @@ class Daemon:
             raise
 
     def close(self) -> None:
-        """Kill Litestream. In a graceful stop it would upload once more, ahead of the manifest."""
+        """Kill Litestream. A graceful stop would upload transactions that the manifest does not list."""
         self._process.kill()
         assert self._process.stdin is not None, "the process was started with a stdin pipe"
         self._process.stdin.close()

@@ -92,7 +92,7 @@ class Replica:
         times_ms = [
             int(self.storage.read(f"{GENERATIONS}/{session}{COMPLETE}")) for session in successors.values()
         ]
-        if sessions[0] > claim.session:  # the first successor may have expired too
+        if sessions[0] > claim.session:  # our session expired, and so may its direct successor's
             times_ms.append((Status.load(self.directory) or Status()).synced_ms)
         raise Superseded(min(times_ms))
 

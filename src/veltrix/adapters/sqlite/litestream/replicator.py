@@ -104,15 +104,19 @@ class Replicator:
 
         Unreachable storage fails here, before Litestream starts and prevents the WALs from being truncated.
         """
-        replica, last = self._replica, Claim.load(self._replica.directory).session
+        replica, last_session = self._replica, Claim.load(self._replica.directory).session
         replica.require_owner(replica.sessions())
         for storage in replica.storages:
             storage.prepare(GENERATIONS, is_new=read_manifest(replica.files[LOG].path) is None)
         replica.storage.prepare(FILES, is_new=False)
         # An earlier session was uploaded, but a storage has no marker: somebody has deleted the replica.
-        if last.started_ms and self.status.synced_ms and not all(map(marked_sessions, replica.storages)):
+        if (
+            last_session.started_ms
+            and self.status.synced_ms
+            and not all(map(marked_sessions, replica.storages))
+        ):
             self.status.emptied_ms, self.status.synced_ms, self.status.restored_ms = _now_ms(), 0, 0
-        return Session(last.generation, max(_now_ms(), last.started_ms + 1), replica.log_id())
+        return Session(last_session.generation, max(_now_ms(), last_session.started_ms + 1), replica.log_id())
 
     def _replicate(self, uploader: _Uploader) -> None:
         is_last = False
@@ -147,7 +151,7 @@ class _Uploader:
         self._watchers = {
             name: stack.enter_context(closing(connect_existing(path))) for name, path in self._paths.items()
         }
-        write_manifest(self._paths[LOG], Manifest(0, {}))  # the old one has another session's numbers
+        write_manifest(self._paths[LOG], Manifest(0, {}))  # clear the previous session's transaction ids
         self._copied_files = set(replica.storage.names(FILES))
         self._checkpoints = replica.checkpoints(self.litestream, stack)
         self.pool = stack.enter_context(ThreadPoolExecutor(len(self._paths) + 1, "replicator"))

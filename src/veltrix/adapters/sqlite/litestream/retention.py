@@ -52,11 +52,11 @@ def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
     for name, file in litestream.files.items():
         uploads = litestream.uploads(name)
         snapshots = (upload for upload in uploads if upload.level == SNAPSHOT)
-        if base := max(
+        if snapshot := max(
             (upload for upload in snapshots if upload.created.timestamp() < cutoff_s), default=None
         ):
-            for upload in uploads - {base}:
-                if upload.last < base.last or (upload.last == base.last and upload.level):
+            for upload in uploads - {snapshot}:
+                if upload.last < snapshot.last or (upload.last == snapshot.last and upload.level):
                     file.storage.remove(file.path_of(upload))
 
 

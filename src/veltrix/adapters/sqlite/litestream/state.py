@@ -17,9 +17,11 @@ _STATUS: Final = "replica.json"
 
 
 class Session(NamedTuple):
-    """One run of Litestream, with its own folder in the replica. The greatest session owns the replica.
+    """One run of Litestream, with its own folder in the replica (the continuous backup).
 
-    `generation` grows with each restore. `log` tells installations apart. Release 0.9.0 wrote `Session()`.
+    The session that sorts last owns the replica. `generation` grows with each restore. `log` is a hash of the
+    command log's id, which identifies the installation. The default `Session()` stands for a replica written
+    by release 0.9.0, which had no sessions.
     """
 
     generation: int = 0

@@ -101,6 +101,7 @@ def align_notices(directory: Path, *, is_outdated: bool) -> None:
             f"UPDATE holds SET seq = ?2 {after_last_seq}",
         ):
             connection.executemany(statement, last_seqs.items())
+        # `listed` holds the row number (`place`) of the last notice that is indexed in `recipients`.
         connection.execute(
             "UPDATE listed SET place = min(place, (SELECT coalesce(max(place), 0) FROM notices))"
         )

@@ -44,9 +44,10 @@ def stamp_all(directory: Path) -> None:
 
 
 class Stamper:
-    """Stamps only after a change, so that an idle server writes nothing.
+    """Writes new stamps only after a database has changed, so that an idle server writes nothing.
 
-    Log and vault are not watched: their changes reach the ledger, and replicating a stamp writes to both.
+    The log and the vault are not watched. Their real changes also change the ledger, and replication writes
+    to both after each stamp, which would trigger the next stamp.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -67,9 +68,10 @@ def outdated_databases(directory: Path) -> list[str]:
     """Return the names of the databases that are missing or older than the log."""
     if number := _valid_stamps(directory).start:
         return [name for name in _COMPARED if stamp_of(directory / name).number < number]
-    # Release 0.8.0 has no stamps, but creates the journal last. Earlier releases lacked some of the files.
-    had_all = (directory / "journal.db").is_file()
-    return [name for name in SIDE_DATABASES if had_all and not (directory / name).is_file()]
+    # Without stamps, only missing files can be detected. Release 0.8.0 creates `journal.db` last, so its
+    # presence proves that all files once existed. Releases before 0.8.0 did not create all of them.
+    had_all_files = (directory / "journal.db").is_file()
+    return [name for name in SIDE_DATABASES if had_all_files and not (directory / name).is_file()]
 
 
 def is_log_outdated(directory: Path) -> bool:
