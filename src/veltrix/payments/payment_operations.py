@@ -110,15 +110,15 @@ class PaymentOperations:
         await self._gateway.require_rules(access.cached_event.partition, Since.JOURNAL)
         if body.seat:
             await check_refunded_ticket(self._gateway, access, body.seat)
-        left_minor = line.held_minor - line.sending_minor
-        amount_minor = body.amount_minor or left_minor
+        refundable_minor = line.held_minor - line.sending_minor
+        amount_minor = body.amount_minor or refundable_minor
         # An interrupted attempt may have made the refund. The log then recognizes the repeated command.
-        if not 0 < amount_minor <= left_minor and not request.is_resumed:
-            fault, most = (
-                "too_large" if left_minor else "nothing_to_refund",
-                MoneyParam(left_minor, statement.currency),
+        if not 0 < amount_minor <= refundable_minor and not request.is_resumed:
+            fault, maximum = (
+                "too_large" if refundable_minor else "nothing_to_refund",
+                MoneyParam(refundable_minor, statement.currency),
             )
-            raise invalid_body(FieldFault("/amount_minor", fault, {"most": most}))
+            raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
         command = RecordRefund(
             registration.id,
             registration.person,

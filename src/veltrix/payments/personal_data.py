@@ -101,7 +101,8 @@ class BankAccountData(PersonalDataStore):
             accounts += [
                 _exported_account(AccountOrigin.ENTERED, entered.account)
                 for entered in await self._accounts.all_entered(organizer, order)
-                if same_email(entered.email, subject.email or "")  # others may be a stranger's
+                # an account entered under another address may not be theirs
+                if same_email(entered.email, subject.email or "")
             ]
             returned = await self._accounts.returned_of(organizer, order)
             accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
@@ -165,10 +166,12 @@ class UnmatchedPaymentData(PersonalDataStore):
         accounts = await self._accounts.find(subject)
         ibans = {account.iban for account in accounts if account.origin is AccountOrigin.PAYMENT} - {""}
         # `question.by` says what a suggested match was based on.
-        clues = ("reference",) if subject.by_link else ("reference", "name")
+        reliable_match_kinds = ("reference",) if subject.by_link else ("reference", "name")
         for record, payer in await self._questions.with_payers(subject.organizer):
             question = record.value
-            if _compact(payer.account) in ibans or (question.by in clues and _is_for(subject, question)):
+            if _compact(payer.account) in ibans or (
+                question.by in reliable_match_kinds and _is_for(subject, question)
+            ):
                 export.unmatched_payments.append(
                     KeptUnmatchedPayment(
                         question.amount_minor, question.currency, question.day or None,
@@ -177,9 +180,10 @@ class UnmatchedPaymentData(PersonalDataStore):
                 )  # fmt: skip
 
     async def erase(self, subject: DataSubject) -> None:
-        """Encrypt transfers from the person's accounts with their key, as suggested transfers already are.
+        """Encrypt the transfers from the person's accounts with the person's key, which the erasure destroys.
 
-        The amount stays for the organizer to decide on.
+        Transfers that were suggested as theirs already use that key. The amount stays for the organizer's
+        review.
         """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
         keys = sorted({key for presence in subject.presences for key in presence.keys})
@@ -197,11 +201,11 @@ class UnaccountedPaymentData(PersonalDataStore):
         self._store = store
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        for record, listed in await self._find(subject):
-            day = format_timestamp(listed.at_ms).partition("T")[0]
+        for record, provider_payment in await self._find(subject):
+            day = format_timestamp(provider_payment.at_ms).partition("T")[0]
             amount = record.value.amount_minor, record.value.currency
             export.unmatched_payments.append(
-                KeptUnmatchedPayment(*amount, day, listed.payer_name, "", listed.title)
+                KeptUnmatchedPayment(*amount, day, provider_payment.payer_name, "", provider_payment.title)
             )
 
     async def erase(self, subject: DataSubject) -> None:
@@ -210,18 +214,18 @@ class UnaccountedPaymentData(PersonalDataStore):
         The amount and the provider's id stay for the organizer to decide on.
         """
         while payments := await self._find(subject):
-            for record, listed in payments:
-                record.value.listed = replace(listed, payer_name="", payer_email="")
+            for record, provider_payment in payments:
+                record.value.listed = replace(provider_payment, payer_name="", payer_email="")
                 await self._store.current.change(record, record.value)
 
     async def _find(self, subject: DataSubject) -> list[tuple[Record[Unaccounted], KnownPayment]]:
         emails = [] if subject.by_link or not subject.email else [subject.email, *subject.earlier_emails]
         return [
-            (record, listed)
+            (record, provider_payment)
             for record in await self._store.all_current(subject.organizer)
-            if (listed := record.value.listed)
-            and listed.payer_email
-            and any(same_email(listed.payer_email, email) for email in emails)
+            if (provider_payment := record.value.listed)
+            and provider_payment.payer_email
+            and any(same_email(provider_payment.payer_email, email) for email in emails)
         ]
 
 
@@ -229,19 +233,24 @@ def _payments(presence: Presence) -> Iterator[KeptPayment]:
     """What the person has paid, and their refunds as negative amounts."""
     for registration in presence.registrations:
         statement = presence.statement(registration)
-        own = [line for line in statement.payments if line.payment.payer in presence.orders]
+        own_payments = [line for line in statement.payments if line.payment.payer in presence.orders]
         amounts: list[tuple[ReceivedPayment | Refund, int]] = [
-            (line.payment, line.held_minor + line.refunded_minor) for line in own
+            (line.payment, line.held_minor + line.refunded_minor) for line in own_payments
         ]
         amounts += [
             (refund, -refund.amount_minor)
             for refund in statement.refunds
             if refund.status is not RefundStatus.FAILED
         ]
-        for money, amount_minor in amounts:
-            recorded_at = format_timestamp(money.at_ms) if money.at_ms else None
+        for payment_or_refund, amount_minor in amounts:
+            recorded_at = format_timestamp(payment_or_refund.at_ms) if payment_or_refund.at_ms else None
             yield KeptPayment(
-                registration.id, amount_minor, statement.currency, money.source, money.reference, recorded_at
+                registration.id,
+                amount_minor,
+                statement.currency,
+                payment_or_refund.source,
+                payment_or_refund.reference,
+                recorded_at,
             )
 
 

@@ -22,15 +22,15 @@ def situation_of(view: EventView, people: int) -> Situation:
     """Describe a sale of the event's free seats to `people` buyers who all arrive at once."""
     spec = view.event.spec
     ticket_types = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
-    free, seats = {pool.key: pool.free for pool in view.pools}, 0
+    free_by_pool, seats = {pool.key: pool.free for pool in view.pools}, 0
     # Ticket types share pools of seats, so subtract each type's seats to count them only once.
-    for ticket in sorted(ticket_types, key=lambda ticket: len(ticket.pools)):
-        available = max(0, min((free[pool] for pool in ticket.pools), default=0))
+    for ticket_type in sorted(ticket_types, key=lambda ticket_type: len(ticket_type.pools)):
+        available = max(0, min((free_by_pool[pool] for pool in ticket_type.pools), default=0))
         seats += available
-        for pool in ticket.pools:
-            free[pool] -= available
+        for pool in ticket_type.pools:
+            free_by_pool[pool] -= available
     payment = Payment.FREE
-    if any(ticket.price_minor for ticket in ticket_types):
+    if any(ticket_type.price_minor for ticket_type in ticket_types):
         payment = Payment.ONLINE if spec.payment and spec.payment.online else Payment.LATER
     situation = Situation(
         people=people,
@@ -71,8 +71,10 @@ def arrival_of(times_ms: list[int]) -> Arrival | None:
     if not times_ms:
         return None
     times_ms = sorted(times_ms)
-    hours = ((first, bisect_right(times_ms, time_ms + _HOUR_MS)) for first, time_ms in enumerate(times_ms))
-    first, end = max(hours, key=lambda hour: hour[1] - hour[0])
+    hour_index_ranges = (
+        (first, bisect_right(times_ms, time_ms + _HOUR_MS)) for first, time_ms in enumerate(times_ms)
+    )
+    first, end = max(hour_index_ranges, key=lambda hour: hour[1] - hour[0])
     start_ms, span_ms = times_ms[first], times_ms[end - 1] - times_ms[first]
     if not span_ms:
         return Arrival()

@@ -62,7 +62,7 @@ class Arrival:
             raise ValueError("weights must not be negative, and the last must be positive")
 
     def share_by(self, time_s: float) -> float:
-        """Return the share of the people who have arrived by then."""
+        """Return the fraction of the people who have arrived by `time_s`."""
         if time_s >= self.within_s:
             return 1.0
         periods, part = divmod(time_s / self.within_s * len(self.weights), 1)
@@ -148,8 +148,8 @@ class Setup:
 
     def with_provider(self, buyers_per_s: float) -> Setup:
         """Return the setup with a provider's configured limit, unless the operator has given another."""
-        is_given = self.payments_per_s != self.configured_payments_per_s
-        per_s = self.payments_per_s if is_given else buyers_per_s
+        is_overridden = self.payments_per_s != self.configured_payments_per_s
+        per_s = self.payments_per_s if is_overridden else buyers_per_s
         return replace(self, payments_per_s=per_s, configured_payments_per_s=buyers_per_s)
 
     @property

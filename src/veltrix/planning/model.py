@@ -28,9 +28,9 @@ _TICKS: Final = 400
 _TICKS_PER_S_MAX: Final = 20
 _PEOPLE_FOR_ALL_FORMS: Final = 250  # visitors needed to request a form in all languages and quantities
 _ORDERS_PER_BATCH: Final = 50  # started together by one HTTP process: commands/intake.py
-_MAILS_SHARE: Final = 0.5  # of the time, when mails and requests compete
+_MAILS_SHARE: Final = 0.5  # the fraction of a tick that mails get while they compete with requests
 PROVIDER_LATENCY_S: Final = 0.3
-_PAYMENT_FSYNCS: Final = 10  # a worker waits for seven commits, and for about half of the one before each
+_PAYMENT_FSYNCS: Final = 10  # seven commits, each also waiting about half of an earlier commit
 _EPSILON: Final = 1e-6
 
 Load = dict[Resource, float]
@@ -66,7 +66,10 @@ _RANKS: Final = {Request.ORDER: 1, Request.PAGE: 2}
 
 
 class Group(NamedTuple):
-    """People with the same request. Had they never waited, the last of them would send it at `due_s`."""
+    """People who send the same request.
+
+    `due_s` is when the last of them would send it if the server had no queue. Waits are measured from then.
+    """
 
     request: Request
     people: float
@@ -121,19 +124,21 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
         return replace(cost, http_s=0.0 if setup.has_cache else cost.http_s, decider_s=0.0)
 
     handshake = {Tls.NONE: Cost(), Tls.ECDSA: costs.ecdsa_handshake, Tls.RSA: costs.rsa_handshake}[setup.tls]
-    caches = 0 if situation.payment is Payment.FREE else situation.events * max(1, setup.http_processes)
-    arriving = handshake + public(costs.renderings) * min(
-        caches / situation.people, 1 / _PEOPLE_FOR_ALL_FORMS
+    form_cache_count = (
+        0 if situation.payment is Payment.FREE else situation.events * max(1, setup.http_processes)
     )
-    # The measured orders include one batch. Each further partition splits it.
+    first_visit_cost = handshake + public(costs.renderings) * min(
+        form_cache_count / situation.people, 1 / _PEOPLE_FOR_ALL_FORMS
+    )
+    # The measured cost of orders includes one batch commit. Each further partition needs a batch of its own.
     batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_PER_BATCH)
     reload, command = public(costs.reload), costs.question * situation.questions + batches
-    accepting = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
-    order = accepting + costs.stored_order + command
+    acceptance_cost = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
+    order = acceptance_cost + costs.stored_order + command
     return {
         # The measured cost of a page is split among its HTML, styles and script.
-        Request.PAGE: arriving + public(costs.page) * 0.5,
-        Request.SOLD_OUT_PAGE: arriving + public(costs.sold_out_page) + reload * situation.reloads,
+        Request.PAGE: first_visit_cost + public(costs.page) * 0.5,
+        Request.SOLD_OUT_PAGE: first_visit_cost + public(costs.sold_out_page) + reload * situation.reloads,
         Request.STYLES: public(costs.page) * 0.25,
         Request.SCRIPT: public(costs.page) * 0.25,
         Request.RELOAD: reload,

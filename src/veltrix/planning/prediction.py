@@ -121,7 +121,7 @@ def busiest(busy: dict[Resource, float]) -> Resource:
 
 
 def with_cores(setup: Setup, cores: int) -> Setup:
-    """Return the setup with other cores, half of them for HTTP processes as `veltrix serve` has it."""
+    """Return the setup with this number of cores, using half of them for HTTP as `veltrix serve` does."""
     processes = max(1, cores // 2) if setup.is_cluster else min(limits.HTTP_PROCESSES_USEFUL, cores // 2)
     return replace(setup, cores=cores, http_processes=processes)
 
@@ -192,20 +192,31 @@ def _memory_bytes(outcome: Outcome, setup: Setup, costs: Costs) -> float:
 
 
 def _find_overload(
-    situation: Situation, setup: Setup, costs: Costs, outcome: Outcome, factor: float, error: float
+    situation: Situation,
+    setup: Setup,
+    costs: Costs,
+    outcome: Outcome,
+    memory_factor: float,
+    relative_error: float,
 ) -> Trouble | None:
-    """Return what goes wrong first in a run that takes `factor` times the measured memory."""
-    if _memory_bytes(outcome, setup, costs) * factor > setup.memory_bytes:
-        room = max(0, setup.memory_bytes / factor - _idle_bytes(setup, costs)) / costs.connection_bytes
-        return Trouble(TroubleKind.MEMORY, 1 - room / max(1.0, outcome.peak), _around(room * factor, error))
+    """Return the first overload of a run that needs `memory_factor` times the measured memory, if any."""
+    if _memory_bytes(outcome, setup, costs) * memory_factor > setup.memory_bytes:
+        capacity = (
+            max(0, setup.memory_bytes / memory_factor - _idle_bytes(setup, costs)) / costs.connection_bytes
+        )
+        return Trouble(
+            TroubleKind.MEMORY,
+            1 - capacity / max(1.0, outcome.peak),
+            _around(capacity * memory_factor, relative_error),
+        )
     for kind, late, people in (
         (TroubleKind.PATIENCE, outcome.late, situation.people),
         (TroubleKind.PAYMENTS, outcome.late_payments, outcome.seated),
         (TroubleKind.MAILS, outcome.late_mails, outcome.seated + outcome.waitlisted),
     ):
         if late >= 1:
-            room = max(0.0, people - late) * factor
-            return Trouble(kind, min(1.0, late / situation.people), _around(room, error))
+            capacity = max(0.0, people - late) * memory_factor
+            return Trouble(kind, min(1.0, late / situation.people), _around(capacity, relative_error))
     return None
 
 
@@ -249,8 +260,8 @@ def _suggest_changes(
     changes.sort(
         key=lambda change: (change.kind is not remedy, change.verdict.rank, change.after_s - change.before_s)
     )
-    last = None if remedy is ChangeKind.MAIL_LIMIT else ChangeKind.MAIL_LIMIT
-    return tuple(sorted(changes[:_CHANGES_MAX], key=lambda change: change.kind is last))
+    kind_listed_last = None if remedy is ChangeKind.MAIL_LIMIT else ChangeKind.MAIL_LIMIT
+    return tuple(sorted(changes[:_CHANGES_MAX], key=lambda change: change.kind is kind_listed_last))
 
 
 def _as_entries(situation: Situation) -> Situation:

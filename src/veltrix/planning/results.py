@@ -33,8 +33,10 @@ class Range:
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """People without an answer at the start, and then after each step. A step is a second unless the on-sale
-    is very long."""
+    """The number of people who wait for a response, at the start and after each time step.
+
+    A step is one second unless the on-sale is very long.
+    """
 
     step_s: int
     waiting: tuple[int, ...]
@@ -80,11 +82,13 @@ class Trouble:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A failure at the worst moment, when `waiting` people have no answer. No accepted order is lost.
+    """The effect of a crash at peak load, when `waiting` people await a response.
 
-    They wait `process_s` longer if a process fails, and `node_s` if a node does. One machine has no
-    `node_s`: the sale stops until it is back, and `process_s` is its measured restart. `recovery` has the
-    times of a cluster, and their source.
+    No accepted order is lost.
+
+    The extra wait is `process_s` if a process fails, and `node_s` if a cluster node fails. On a single
+    machine, `process_s` is the measured restart time and `node_s` is None, because the sale stops until the
+    machine is back. `recovery` holds a cluster's recovery times, and whether they were measured.
     """
 
     waiting: int
@@ -108,10 +112,11 @@ class ChangeKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A suggestion. `value` is the new number of processes, cores, deciders, Mbit/s, bytes or mails a second.
+    """A suggested improvement, and the `verdict` if only this change is made.
 
-    `processes` are the HTTP processes that go with new cores. Times are those of the last mail for
-    `MAIL_LIMIT`, and otherwise the longest wait. `verdict` is the one with this change alone.
+    `value` is the new number of processes, cores, deciders, Mbit/s, bytes or mails per second. For `CORES`,
+    `processes` is the matching number of HTTP processes. `before_s` and `after_s` are the longest wait or,
+    for `MAIL_LIMIT`, the time of the last mail.
     """
 
     kind: ChangeKind

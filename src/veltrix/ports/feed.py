@@ -62,7 +62,7 @@ class Published:
 class Subscription:
     """The queue of one subscriber: an iterator that ends when it is closed.
 
-    Beyond `most` batches the oldest are dropped; the subscriber notices the gap and reads the ledger.
+    A full queue drops its oldest batch; the subscriber notices the gap and reads the ledger.
     """
 
     def __init__(self, most: int = limits.FEED_QUEUE_MAX_BATCHES) -> None:

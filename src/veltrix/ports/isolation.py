@@ -33,11 +33,11 @@ class TaskFailed(PortError):
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The limits of a task: memory, the size of each file that it writes, CPU time and total time. One
-    in the `background` comes after all others.
+    """The limits of a task: memory, the size of each file that it writes, CPU time and total time.
 
-    After a success, the process waits `warm_s` for another task with the same limits. That is only for tasks
-    whose output depends on nothing but their input, and which parse no uploaded file.
+    A `background` task has the lowest priority. After a success, the process stays alive for `warm_s` seconds
+    to be reused by a task with the same limits. Reuse is safe only for tasks whose output depends on nothing
+    but their input, and which parse no uploaded file.
     """
 
     memory_bytes: int

@@ -142,8 +142,10 @@ class Loaded:
 
 @dataclass(frozen=True, slots=True)
 class Due:
-    """Work that is due: a hold that expires, an event that ends (`hold_number` 0), or a reminder of an event
-    (`remind`)."""
+    """Scheduled work that is due: the expiry of a hold, the end of an event, or an event reminder.
+
+    `hold_number` is 0 for the end of an event, and `remind` is true for a reminder.
+    """
 
     organizer: str
     event: str
@@ -257,9 +259,10 @@ class Ledger(Protocol):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Record that facts up to `seq` are published; never moves back. Raises `Fenced`.
+        """Record that the facts up to `seq` are published. The position never moves back. Raises `Fenced`.
 
-        `times`: (seq, ms) pairs in order, each for the facts after the previous pair up to this one.
+        `times` holds ascending (sequence number, publication time in ms) pairs. Each time applies to the
+        facts after the previous pair's number, up to its own.
         """
         ...
 
@@ -299,8 +302,10 @@ class Ledger(Protocol):
         ...
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
-        """(offset, event, person) of accepted erasures after `after_offset`, in order. A vault that replaces
-        this one must carry them out too."""
+        """Return the (offset, event, person) of the accepted erasures after `after_offset`, in order.
+
+        They must be repeated if the key vault is restored from a backup.
+        """
         ...
 
     async def unaccepted_with_keys(

@@ -50,7 +50,7 @@ class Payout:
 class KnownPayment:
     """A completed payment in the provider's records. Text fields are empty if the provider lacks them.
 
-    `return_url` and `title` come from the payment's `Opening`, and `reference` is as in `ProviderPayment`.
+    `return_url` and `title` come from the `CheckoutRequest`, and `reference` is as in `ProviderPayment`.
     """
 
     id: str

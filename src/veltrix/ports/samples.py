@@ -24,7 +24,7 @@ class PoolNumbers(NamedTuple):
 class Balance:
     """An event's pools and, in `seats`, the number of active held or confirmed tickets per ticket type.
 
-    `pools_of` lists each ticket type's pools.
+    `pools_by_ticket_type` lists the pools from which each ticket type takes seats.
     """
 
     event: str
@@ -37,7 +37,7 @@ class Balance:
 class Run:
     """A summary of a partition's latest rows in one table: `count` rows, numbered from `first` to `last`.
 
-    `following` is the next number according to the partition's own row.
+    `next_number` is the next number according to the partition's own row.
     """
 
     count: int
@@ -47,7 +47,7 @@ class Run:
 
     @property
     def whole(self) -> bool:
-        """Whether the numbers have no gaps and end just before `following`."""
+        """Whether the numbers have no gaps and end just before `next_number`."""
         return self.count == 0 or (
             self.last == self.following - 1 and self.count == self.last - self.first + 1
         )

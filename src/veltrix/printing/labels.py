@@ -62,12 +62,14 @@ def _centred(
 
 
 LABEL_SHEETS: Final = {
-    "L7160": _centred(A4, (63.5, 38.1), 3, 7, (2.5, 0)),
-    "L7163": _centred(A4, (99.1, 38.1), 2, 7, (2.5, 0)),
-    "L4785": _centred(A4, (80, 50), 2, 5, (15, 5)),
-    "5160": _centred(LETTER, (2.625 * _INCH, _INCH), 3, 10, (0.125 * _INCH, 0)),
-    "5163": _centred(LETTER, (4 * _INCH, 2 * _INCH), 2, 5, (0.1875 * _INCH, 0)),
-    "5395": _centred(LETTER, (3.375 * _INCH, 7 / 3 * _INCH), 2, 4, (0.375 * _INCH, _INCH / 6)),
+    "L7160": _centred(A4, (63.5, 38.1), columns=3, rows=7, gap=(2.5, 0)),
+    "L7163": _centred(A4, (99.1, 38.1), columns=2, rows=7, gap=(2.5, 0)),
+    "L4785": _centred(A4, (80, 50), columns=2, rows=5, gap=(15, 5)),
+    "5160": _centred(LETTER, (2.625 * _INCH, _INCH), columns=3, rows=10, gap=(0.125 * _INCH, 0)),
+    "5163": _centred(LETTER, (4 * _INCH, 2 * _INCH), columns=2, rows=5, gap=(0.1875 * _INCH, 0)),
+    "5395": _centred(
+        LETTER, (3.375 * _INCH, 7 / 3 * _INCH), columns=2, rows=4, gap=(0.375 * _INCH, _INCH / 6)
+    ),
 }
 """Sheets by Avery's product numbers, which other makers use too."""
 DEFAULT_LABELS: Final = "L4785"
@@ -79,7 +81,7 @@ def preview_sheet(sheet: LabelSheet) -> LabelSheet:
     """Return a page with two labels of this size, one below the other."""
     gap = min(sheet.width, sheet.height) * 0.06
     page = (sheet.width + 2 * gap, 2 * sheet.height + 3 * gap)
-    return _centred(page, (sheet.width, sheet.height), 1, 2, (0, gap))
+    return _centred(page, (sheet.width, sheet.height), columns=1, rows=2, gap=(0, gap))
 
 
 def find_label_sheet(name: str) -> LabelSheet | None:
@@ -91,4 +93,4 @@ def find_label_sheet(name: str) -> LabelSheet | None:
     width, height = map(float, match.groups())
     if not all(_SIDE_MIN_MM <= side <= _SIDE_MAX_MM for side in (width, height)):
         return None
-    return _centred((width, height), (width, height), 1, 1)
+    return _centred((width, height), (width, height), columns=1, rows=1)

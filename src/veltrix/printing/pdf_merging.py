@@ -40,19 +40,19 @@ class PdfPart(msgspec.Struct):
 def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     """Return the objects of a PDF, renumbered from `first`. The PDF must be as Typst writes it, with one
     uncompressed cross-reference table."""
-    start = _STARTXREF.search(pdf)
-    table = None if start is None else _XREF_TABLE.match(pdf, int(start[1]))
-    assert start is not None and table is not None, "Typst writes a plain table of objects"
+    startxref = _STARTXREF.search(pdf)
+    table = None if startxref is None else _XREF_TABLE.match(pdf, int(startxref[1]))
+    assert startxref is not None and table is not None, "Typst writes a plain table of objects"
     # Each table entry begins with the object's offset, in 10 digits.
     entries = [
         pdf[position : position + 10]
         for position in range(table.end(), table.end() + int(table[1]) * _ENTRY_BYTES, _ENTRY_BYTES)
     ]
     offsets = [int(entry) for entry in entries[1:]]  # entry 0 is not an object
-    ends = dict(zip(sorted(offsets), [*sorted(offsets)[1:], int(start[1])], strict=True))
+    end_by_offset = dict(zip(sorted(offsets), [*sorted(offsets)[1:], int(startxref[1])], strict=True))
     root = _ROOT.search(pdf, table.end())
     assert root is not None, "every PDF has a root"
-    objects = [pdf[offset : ends[offset]] for offset in offsets]
+    objects = [pdf[offset : end_by_offset[offset]] for offset in offsets]
     pages_of_root = _PAGES_OF_ROOT.search(objects[int(root[1]) - 1])
     assert pages_of_root is not None, "the root names the pages"
     tree_index = int(pages_of_root[1]) - 1

@@ -58,7 +58,7 @@ _SKIP: Final = QueryParam(
 class PrintOperations:
     """The HTTP handlers that render PDFs.
 
-    `courtesy` creates a throttle, which pauses the rendering while new registrations are arriving.
+    The throttle from `create_throttle` pauses the rendering while new registrations are arriving.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class PrintOperations:
         people: AttendeePrintData,
         designs: PrintDesigns,
         layouts: PrintLayouts,
-        courtesy: Callable[[], Throttle],
+        create_throttle: Callable[[], Throttle],
     ) -> None:
         self._queries = queries
         self._links = links
@@ -79,7 +79,7 @@ class PrintOperations:
         self._people = people
         self._designs = designs
         self._layouts = layouts
-        self._courtesy = courtesy
+        self._courtesy = create_throttle
 
     @Operation(
         "GET",
@@ -124,7 +124,7 @@ class PrintOperations:
         ticket = parse_scan(query.pop("ticket", "")).ticket
         if await verify_ticket(self._links, self._queries, cached_event.event.id, ticket) is None:
             raise Problem("invalid_ticket")
-        return await self._render_badges(request, cached_event, query | {"q": ticket}, 0, ticket)
+        return await self._render_badges(request, cached_event, query | {"q": ticket}, skip=0, ticket=ticket)
 
     @Operation(
         "GET",

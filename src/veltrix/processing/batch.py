@@ -82,9 +82,9 @@ class Outcome:
 
 
 def read_entries(records: Sequence[LogRecord]) -> list[Entry]:
-    """Decode records up to the next change of an event, which must be the first record of its batch.
+    """Decode records up to the next `ChangeEvent` command, which must be the first record of its batch.
 
-    A change may move a capacity, and the ledger's check of seats needs it at the start of its batch.
+    That command may change a capacity, and the ledger's oversell check assumes one capacity per batch.
     """
     entries: list[Entry] = []
     for record in records:
@@ -243,8 +243,8 @@ def quarantine_reasons(reason: str) -> tuple[str, str]:
     return storable[: limits.DETAIL_MAX_CHARS], (WITHOUT_TEXTS + storable)[: limits.DETAIL_MAX_CHARS]
 
 
-def forget_touched(state: PartitionState, most_events: int) -> None:
-    """Drop what only the last batch needed. Keeps up to `most_events` events with their waitlists."""
+def forget_touched(state: PartitionState, max_events: int) -> None:
+    """Evict what only the last batch needed. Keep up to `max_events` events with their waitlists."""
     state.decided.clear()
     state.slugs.clear()
     while state.touched:
@@ -262,7 +262,7 @@ def forget_touched(state: PartitionState, most_events: int) -> None:
             loaded_registration = event.registrations.get(key)
             if loaded_registration is None or not stays_loaded(loaded_registration):
                 event.registrations.pop(key, None)
-    while len(state.events) > most_events:
+    while len(state.events) > max_events:
         del state.events[next(iter(state.events))]
 
 

@@ -73,8 +73,8 @@ async def _published_offset(ledger: Ledger, partition: int) -> int:
     if head is None:
         return 0
     # Read the first unpublished fact; `relayed_seq` is the last published one.
-    following = await ledger.facts(partition, head.relayed_seq, 1)
-    return following[0].offset if following else head.next_offset
+    unpublished = await ledger.facts(partition, head.relayed_seq, 1)
+    return unpublished[0].offset if unpublished else head.next_offset
 
 
 async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> dict[int, Envelope]:

@@ -68,19 +68,19 @@ class LagWatch:
                 await self._report_lag(partition)
 
     async def _report_lag(self, partition: int) -> None:
-        owned = self._owned.get(partition)
-        if owned is None:
+        progress = self._owned.get(partition)
+        if progress is None:
             return
         processor = self.processors.get(partition)
         if processor is not None and processor.state is not None:
-            owned.next_offset = processor.state.next_offset
+            progress.next_offset = processor.state.next_offset
         with suppress(PortError):  # the log is unavailable: the known commands still wait
-            _, owned.end_offset = await self.log.bounds(partition)
-        if partition not in self._owned or owned.next_offset < 0 or owned.end_offset < 0:
+            _, progress.end_offset = await self.log.bounds(partition)
+        if partition not in self._owned or progress.next_offset < 0 or progress.end_offset < 0:
             return
         # `Lag` estimates the age of the oldest undecided command from these samples.
-        oldest_s = owned.lag.seen(self.clock.monotonic_s(), owned.next_offset, owned.end_offset)
-        self.metrics.progress(partition, owned.next_offset, owned.end_offset)
+        oldest_s = progress.lag.seen(self.clock.monotonic_s(), progress.next_offset, progress.end_offset)
+        self.metrics.progress(partition, progress.next_offset, progress.end_offset)
         self.metrics.oldest_undecided(partition, oldest_s)
         if processor is not None:
             self.metrics.unpublished(partition, processor.relay.unpublished)

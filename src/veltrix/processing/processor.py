@@ -185,15 +185,17 @@ class Processor:
                 "veltrix restore --new-log"
             )
 
-    async def _check_published(self, head: Head, published: int) -> None:
-        """Raise an error if facts were published that the ledger does not have: an older ledger was restored.
+    async def _check_published(self, head: Head, published_seq: int) -> None:
+        """Raise `Mismatch` if the ledger lacks published facts, which means that it was restored from a
+        backup.
 
-        A successor may also have published them meanwhile; then the fence reports that.
+        A newer owner may also have published them meanwhile. Repeating the takeover then raises `Fenced`
+        instead.
         """
-        if published >= head.next_seq:
+        if published_seq >= head.next_seq:
             await self.ledger.take_over(self.partition, self.grant.term, self.grant.owner, self.log.identity)
             raise Mismatch(
-                f"partition {self.partition}: fact {published} was published, the ledger knows "
+                f"partition {self.partition}: fact {published_seq} was published, the ledger knows "
                 f"{head.next_seq - 1}; it was restored from an older state. Stop all services and run: "
                 "veltrix restore"
             )
@@ -229,7 +231,7 @@ class Processor:
         """Decide and commit the records, or as many as fit into one transaction."""
         entries = read_entries(records)
         try:
-            await self._commit(entries, {})
+            await self._commit(entries, quarantined={})
         except Unavailable:
             self.metrics.commit_failed(self.partition, "unavailable")
             raise
@@ -289,7 +291,7 @@ class Processor:
             await self._handle([entries[0].record])
             return
         try:
-            await self._commit(entries, {})
+            await self._commit(entries, quarantined={})
         except (Poisoned, Rejected) as error:
             await self._quarantine(entries[0], str(error))
 
@@ -320,11 +322,11 @@ class Processor:
             await self._append_continuation(continuation)
         if buggify("processor.late_commit"):
             await asyncio.sleep(LATE_S)
-        before_s = self.clock.monotonic_s()
+        commit_started_s = self.clock.monotonic_s()
         await self.ledger.commit(outcome.changes)
         committed_s = self.clock.monotonic_s()
         if self.tracer.enabled:
-            times = Times(started_s, loaded_s, decided_s, before_s, committed_s)
+            times = Times(started_s, loaded_s, decided_s, commit_started_s, committed_s)
             trace_batch(self.tracer, self.partition, entries, outcome, times)
         self._publish_and_reply(entries, outcome)
         forget_touched(state, 0 if buggify("processor.forget") else limits.EVENTS_CACHED)
@@ -333,7 +335,7 @@ class Processor:
             len(entries),
             loaded_s - started_s,
             decided_s - loaded_s,
-            committed_s - before_s,
+            committed_s - commit_started_s,
         )
 
     def _publish_and_reply(self, entries: Sequence[Entry], outcome: Outcome) -> None:
@@ -362,8 +364,11 @@ class Processor:
                 )
 
     async def _append_continuation(self, continuation: Continuation) -> None:
-        """Append the continuation before the commit. If the commit fails, the continuation does nothing. If
-        it were appended afterwards and this process died in between, it would be missing."""
+        """Append the follow-up command for an event's unfinished waitlist promotions or draw.
+
+        This happens before the commit, so that a crash cannot lose the command. If the commit fails, the
+        command does nothing.
+        """
         sometimes("processor.continued")
         name = f"{self.partition}/{continuation.offset}"
         envelope = Envelope(

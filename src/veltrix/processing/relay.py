@@ -279,8 +279,8 @@ class Relay:
 
 def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:
     """Return the former holders whose data the fact may have encrypted again, with their keys."""
-    formers = fact.registration.former_holders if fact.registration and fact.reason == ERASURE else ()
-    return [(former.person, former.box.key_id) for former in formers or ()]
+    former_holders = fact.registration.former_holders if fact.registration and fact.reason == ERASURE else ()
+    return [(former.person, former.box.key_id) for former in former_holders or ()]
 
 
 def _changed_data(fact: Fact) -> tuple[str, str]:

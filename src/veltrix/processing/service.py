@@ -94,7 +94,7 @@ class ProcessingService:
     _interrupted: set[int] = field(default_factory=set)
     """The partitions for which an interruption has been logged as a warning."""
     _announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
-    """The state of `Processor.announced`, which suppresses repeated log lines across restarts."""
+    """The state of `Processor.last_logged`, which suppresses repeated log lines across restarts."""
     _problems: dict[int, str] = field(default_factory=dict)
     """The error message of each partition's latest interruption."""
     _reported: dict[int, type[Exception]] = field(default_factory=dict)
@@ -138,10 +138,10 @@ class ProcessingService:
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
         """Return the bounded resources of this service by name: how much is in use, and the limit."""
-        owners = self._processors
+        processors = self._processors
         return {
             "relay_buffer_facts": (
-                lambda: max((owner.relay.buffered for owner in owners.values()), default=0),
+                lambda: max((processor.relay.buffered for processor in processors.values()), default=0),
                 lambda: limits.RELAY_BUFFER_MAX,
             )
         }
@@ -199,8 +199,8 @@ class ProcessingService:
         deadline_s = self.clock.monotonic_s() + limits.DRAIN_MAX_S
         for partition, processor in list(self._processors.items()):
             while self.clock.monotonic_s() < deadline_s and partition not in self.failed:
-                _, high = await self.log.bounds(partition)
-                if processor.state is None or processor.state.next_offset >= high:
+                _, end_offset = await self.log.bounds(partition)
+                if processor.state is None or processor.state.next_offset >= end_offset:
                     break
                 await asyncio.sleep(limits.BACKOFF_MIN_S)
 
@@ -247,7 +247,7 @@ class ProcessingService:
                 self._processors.pop(partition, None)
                 if self._watch is not None:
                     self._watch.drop(partition)
-                self.metrics.owned(partition, False)
+                self.metrics.owned(partition, owned=False)
                 self._report_failed_count()
                 if grant is not None:
                     with suppress(PortError):  # a grant that cannot be released expires
@@ -275,10 +275,10 @@ class ProcessingService:
         Waiting for a grant would not reveal a recovery, because another process may own the partition by now.
         """
         head = await self.ledger.head(partition)
-        _, high = await self.log.bounds(partition)
+        _, end_offset = await self.log.bounds(partition)
         if head is not None and partition in self.failed:
             await self.coordinator.verify(head.term)
-            if head.next_offset > high:
+            if head.next_offset > end_offset:
                 raise LogBehind(self.failed[partition])
         self._unable.discard(partition)
         self._clear_failure(partition)
@@ -321,8 +321,8 @@ class ProcessingService:
             except Unavailable as error:
                 now_s = self.clock.monotonic_s()
                 # The elapsed time alone proves nothing: an attempt may take long because no server answers.
-                ran = self._has_taken(partition) and now_s - started_s > limits.BACKOFF_MAX_S
-                if interrupted_s is None or ran:
+                had_recovered = self._has_taken(partition) and now_s - started_s > limits.BACKOFF_MAX_S
+                if interrupted_s is None or had_recovered:
                     interrupted_s, delay_s = now_s, limits.BACKOFF_MIN_S
                 if now_s - interrupted_s > limits.KEEP_GRANT_S:
                     raise
@@ -334,12 +334,12 @@ class ProcessingService:
             await self._unless_stopping(asyncio.sleep(delay_s))
             delay_s = min(delay_s * 2, limits.BACKOFF_OWNED_S)
 
-    def _log_interruption(self, partition: int, error: PortError, first: bool) -> None:
+    def _log_interruption(self, partition: int, error: PortError, is_first_failure: bool) -> None:
         """Log a warning only for the first failure since the last progress; there are several attempts a
         second.
         """
         self._problems[partition] = str(error)
-        if first or partition not in self._interrupted:
+        if is_first_failure or partition not in self._interrupted:
             self._interrupted.add(partition)
             self._announced.pop((partition, "partition_taken"), None)  # log the next takeover
             _log.warning("partition_interrupted", partition=partition, error=str(error))
@@ -351,9 +351,9 @@ class ProcessingService:
         processor = self._processors.get(partition)
         return processor is not None and processor.state is not None
 
-    async def _unless_stopping(self, waiting: Coroutine[Any, Any, T]) -> T | None:
+    async def _unless_stopping(self, coroutine: Coroutine[Any, Any, T]) -> T | None:
         """Return the coroutine's result; None if the service is stopped first."""
-        task = asyncio.create_task(waiting)
+        task = asyncio.create_task(coroutine)
         stopping = asyncio.create_task(self._stopping.wait())
         try:
             await asyncio.wait({task, stopping}, return_when=asyncio.FIRST_COMPLETED)
@@ -397,7 +397,7 @@ class ProcessingService:
             turns=self._turns,
         )
         self._processors[partition] = processor
-        self.metrics.owned(partition, True)
+        self.metrics.owned(partition, owned=True)
         relaying = asyncio.create_task(relay.run(), name=f"relay/{partition}")
         relaying.add_done_callback(lambda _: processor.stop())
         try:

@@ -213,8 +213,8 @@ class Ticker:
 
     async def _lags(self, head: Head) -> bool:
         """Return whether many commands are undecided. One of them may confirm a hold before it expires."""
-        _, high = await self.log.bounds(head.partition)
-        return high - head.next_offset > limits.TICK_LAG_MAX
+        _, end_offset = await self.log.bounds(head.partition)
+        return end_offset - head.next_offset > limits.TICK_LAG_MAX
 
     async def _sweep_keys(self, now_ms: int) -> None:
         """Destroy the keys of refused requests, once the refusals are old enough."""

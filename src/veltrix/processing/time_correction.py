@@ -66,7 +66,7 @@ class TimeCorrection:
     """The wall clock minus the monotonic clock, at the last check."""
     _set_back: tuple[float, int] = (0.0, 0)
     """The last backward clock jump: the monotonic time until which it applies, and its size in ms."""
-    _last: tuple[float, int] | None = None  # the last correction: when, and by how much
+    _last: tuple[float, int] | None = None  # (monotonic time, ms that log time was ahead)
 
     def detect_clock_jump(self) -> None:
         """Detect that the wall clock was set back.
@@ -83,10 +83,10 @@ class TimeCorrection:
         """Yield a diagnosis if log time was corrected within the last hour."""
         if self._last is None or self.clock.monotonic_s() - self._last[0] > limits.CLOCK_TOLD_S:
             return
-        apart = f"{abs(self._last[1]) // 1000:,} s {'ahead' if self._last[1] > 0 else 'behind'}"
+        deviation = f"{abs(self._last[1]) // 1000:,} s {'ahead' if self._last[1] > 0 else 'behind'}"
         yield Diagnosis(
             "clock",
-            f"log time was {apart}, because a clock was wrong, and is right again",
+            f"log time was {deviation}, because a clock was wrong, and is right again",
             "let NTP (chrony) keep all clocks right; what expired or ended too early stays so",
         )
 
@@ -123,11 +123,11 @@ class TimeCorrection:
         """Return whether the log's and the ledger's clocks outvoted the last correction, so this process's
         clock is wrong.
         """
-        asked_ms, state.asked_ms = state.asked_ms, None
-        if asked_ms is None:
+        requested_ms, state.asked_ms = state.asked_ms, None
+        if requested_ms is None:
             return False
         latest_ms = self.clock.now_ms() + limits.TIME_BACK_MIN_MS
-        if asked_ms - limits.TIME_BACK_MIN_MS <= head.log_time_ms <= latest_ms:
+        if requested_ms - limits.TIME_BACK_MIN_MS <= head.log_time_ms <= latest_ms:
             return False
         ahead_s = (self.clock.now_ms() - head.log_time_ms) // 1000
         _log.warning("clock_wrong", partition=head.partition, ahead_s=ahead_s)
@@ -138,11 +138,11 @@ class TimeCorrection:
         the sender's."""
         if state.log_behind:
             return True
-        moved = 0 <= state.next_offset < head.next_offset
-        if not moved or head.log_time_ms >= self.clock.now_ms() - limits.TIME_BACK_MIN_MS:
+        has_new_decisions = 0 <= state.next_offset < head.next_offset
+        if not has_new_decisions or head.log_time_ms >= self.clock.now_ms() - limits.TIME_BACK_MIN_MS:
             return False
         # Compare the sender's and the log's timestamps of the last decided record, read without waiting.
-        for record in await self.log.read(head.partition, head.next_offset - 1, 1, 0):
+        for record in await self.log.read(head.partition, head.next_offset - 1, max_records=1, wait_s=0):
             try:
                 stamp_ms = decode_command(record.value).stamp_ms
             except WireError:

@@ -23,13 +23,13 @@ class Turns:
     @asynccontextmanager
     async def take(self) -> AsyncIterator[bool]:
         """Wait for a turn, and yield whether another partition was ahead."""
-        is_behind, has_turn = self._partitions > 0, False
+        must_wait, has_turn = self._partitions > 0, False
         self._partitions += 1
         try:
             with suppress(TimeoutError):
-                async with asyncio.timeout(limits.TURN_WAIT_S if is_behind else None):
+                async with asyncio.timeout(limits.TURN_WAIT_S if must_wait else None):
                     has_turn = await self._lock.acquire()
-            yield is_behind
+            yield must_wait
         finally:
             self._partitions -= 1
             if has_turn:

@@ -160,13 +160,13 @@ class AnswerFileStore:
         an unusable file.
         """
         body, faults = deepcopy(body), []
-        by_shown = {shown_answer(answer): answer for answer in own}
+        stored_by_displayed = {shown_answer(answer): answer for answer in own}
         by_pointer = {f"/seats/{index}": ticket.answers for index, ticket in enumerate(body.seats)}
         for pointer, answers in ({"": body.answers} | by_pointer).items():
             for key in event.spec.form.file_keys:
                 if not answers or not (sent := answers.get(key)):
                     continue
-                answers[key] = answer = by_shown.get(str(sent)) or stored_answer(str(sent))
+                answers[key] = answer = stored_by_displayed.get(str(sent)) or stored_answer(str(sent))
                 if not await self._add_use(event.organizer, file_id(answer), command):
                     faults.append(FieldFault(f"{pointer}/answers/{key}", "answer_file"))
         if faults:
@@ -187,9 +187,12 @@ class AnswerFileStore:
         self,
         organizer: str,
         file: str,
-        change: Callable[[AnswerFile | None], AnswerFile | None] = lambda same: same,
+        change: Callable[[AnswerFile | None], AnswerFile | None] = lambda stored: stored,
     ) -> AnswerFile | None:
-        """Have the cleanup look at a file. Returns its record from before the change."""
+        """Apply `change` to a file's record and schedule it for the cleanup task.
+
+        Return the previous value.
+        """
         now_ms = self._ports.clock.now_ms()
         return await self.records.update(
             organizer, file, change, now_ms, due_ms=now_ms + limits.ANSWER_FILE_REVIEW_MS

@@ -120,8 +120,8 @@ class AuditLog:
     def wrap_operation(self, operation: Operation) -> Operation:
         """Return the operation with a handler that records its successful calls; unchanged if it needs no
         audit."""
-        changes = operation.scope not in (None, Scope.READ) and not operation.page
-        if operation.method == "GET" or not changes or operation.name in _UNAUDITED_OPERATIONS:
+        is_write = operation.scope not in (None, Scope.READ) and not operation.page
+        if operation.method == "GET" or not is_write or operation.name in _UNAUDITED_OPERATIONS:
             return operation
         handler = operation.handler
 

@@ -124,8 +124,11 @@ async def _result_of(task: asyncio.Task[T]) -> T:
 
 
 class RecordCache(Generic[T]):
-    """Caches records of one kind. A missing record yields `empty`. If the store fails, the expired value is
-    used, else `unread` (default: `empty`), because pages must work without it."""
+    """A cache of the records of one kind. A missing record yields `empty`.
+
+    Pages must work while the store fails, so they then get the expired value, or else `on_error`, which
+    defaults to `empty`.
+    """
 
     def __init__(self, records: RecordStore[T], clock: Clock, empty: T, unread: T | None = None) -> None:
         self._records = records

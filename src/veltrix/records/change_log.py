@@ -37,7 +37,7 @@ class RecordChangeLog:
 
     async def last(self, organizer: str, before: tuple[int, str] | None = None) -> tuple[int, int]:
         """Return the time and number of the newest change, or of the newest before a position; else zeros."""
-        newest = await self._records.page(organizer, 1, before=before)
+        newest = await self._records.page(organizer, limit=1, before=before)
         return (newest[0].document.created_ms, int(newest[0].id)) if newest else (0, 0)
 
     async def get(self, organizer: str, number: int) -> Record[RecordChange] | None:

@@ -41,7 +41,7 @@ _log = get_logger("registration")
 
 KIND: Final = "idempotency-key"
 _WITHOUT_API_KEY: Final = ""
-"""Takes the place of the organizer, who is not known before the handler runs."""
+"""The organizer under which requests without an API key are recorded."""
 _LEASE_MS: Final = round(limits.JOB_LEASE_S * 1000)
 _POLL_S: Final = 0.05
 _SEED_BYTES: Final = 16
@@ -152,9 +152,10 @@ class IdempotencyKeys:
         return replace(response, headers=[*response.headers, (b"idempotency-key", f'"{key}"'.encode())])
 
     async def _new_record(self, operation: Operation, request: HttpRequest, key: str) -> Record[KeyUse]:
-        """Build the record of a key, scoped to caller, method and path.
+        """Build the record of an idempotency key, scoped to the caller, operation and path parameters.
 
-        A link in the path replaces the API key.
+        If the path contains a secret registration link, that link identifies the caller and the API key is
+        ignored.
         """
         api_key = request.key if request.params.get("ref", REGISTRATION).startswith(REGISTRATION) else None
         scope = (api_key.id if api_key else "", operation.name, *request.params.values(), key)

@@ -127,7 +127,7 @@ class InvitationStore:
 
     async def last_number(self, organizer: str, event: str) -> int:
         """Return the greatest number that was ever given out; 0 if nobody was invited."""
-        page = await self._records.page(organizer, 1, event=event)
+        page = await self._records.page(organizer, limit=1, event=event)
         return _first_number(page[0]) + len(page[0].value.places) - 1 if page else 0
 
     async def next_number(self, event: Event, count: int) -> int:
@@ -196,4 +196,5 @@ def _block_id(event: str, number: int) -> str:
 
 
 def _first_number(record: Record[Block]) -> int:
+    """Return the number of a block's first invitation, which is stored as its creation time."""
     return record.document.created_ms

@@ -35,7 +35,10 @@ class MailAccountStore:
         return None if record is None else record.value
 
     async def organizers(self, limit: int) -> list[str]:
-        """Return organizers who have an account. Their records are always due, so that they can be listed."""
+        """Return the organizers who have an account.
+
+        Only the query for due documents spans organizers, so `save` marks every account as due at time 1.
+        """
         return [document.organizer for document in await self._documents.due(_KIND, 1, limit)]
 
     async def save(self, organizer: str, account: MailAccount) -> bool:

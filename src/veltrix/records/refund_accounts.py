@@ -133,7 +133,9 @@ class RefundAccountStore:
     async def paying(self, organizer: str, references: Collection[str]) -> dict[str, BankAccount]:
         """Return the accounts that these payments came from, where known and in a SEPA country."""
         transfers = await self.transfers(organizer, references)
-        return {reference: paid.account for reference, paid in transfers.items() if is_sepa(paid.iban)}
+        return {
+            reference: transfer.account for reference, transfer in transfers.items() if is_sepa(transfer.iban)
+        }
 
     async def transfers(self, organizer: str, references: Collection[str]) -> dict[str, ImportedTransfer]:
         """Return the bank transfers behind these payments, where known."""
@@ -147,16 +149,16 @@ class RefundAccountStore:
         """Store an account for an order, and keep the last few as its history. False if the payer was
         erased."""
         while True:
-            earlier = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
-            number = int(earlier[0].id.rpartition("/")[2]) + 1 if earlier else 1
+            history = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
+            number = int(history[0].id.rpartition("/")[2]) + 1 if history else 1
             record_id = f"{order}/{number}"
             content = await self._encrypt(entered, key_id, organizer, record_id)
             if content is None:
                 return False
-            at_ms = max(now_ms, earlier[0].document.created_ms + 1) if earlier else now_ms
+            at_ms = max(now_ms, history[0].document.created_ms + 1) if history else now_ms
             record = self._entered.new(organizer, record_id, _Encrypted(key_id, content), at_ms, about=order)
             if all(await self._entered.add(record)):
-                for oldest in earlier[limits.ENTERED_ACCOUNTS_KEPT - 1 :]:
+                for oldest in history[limits.ENTERED_ACCOUNTS_KEPT - 1 :]:
                     await self._entered.remove(organizer, oldest.id)
                 return True
 
@@ -257,7 +259,7 @@ class RefundAccountStore:
             return
 
         def merged(saved: EncryptedAccount | None) -> EncryptedAccount:
-            old = {
+            kept_by_is_entered = {
                 stored.entered: stored
                 for stored in (() if saved is None else (saved, saved.paid_from))
                 if stored is not None
@@ -265,10 +267,12 @@ class RefundAccountStore:
                     (entered and not stored.entered) or _belongs_to(stored, registration, registration.holder)
                 )
             }
-            paid_from = old.get(False) if entered else old.get(False, new)
-            typed = new if entered else old.get(True)
+            paid_from = kept_by_is_entered.get(False) if entered else kept_by_is_entered.get(False, new)
+            entered_account = new if entered else kept_by_is_entered.get(True)
             return (
-                (paid_from or new) if typed is None else msgspec.structs.replace(typed, paid_from=paid_from)
+                (paid_from or new)
+                if entered_account is None
+                else msgspec.structs.replace(entered_account, paid_from=paid_from)
             )
 
         await self._by_registration.update(

@@ -17,7 +17,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.queries import Queries
 
-_KEY: Final = ("*", "restore", "last")  # no organizer has this name
+_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no organizer is named "*"
 _STATEMENT: Final = "restore_statement"
 """The document kind that marks a bank statement as imported since the restore."""
 _ANNOUNCEMENT: Final = ("restore", "announced")

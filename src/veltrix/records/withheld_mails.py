@@ -43,8 +43,9 @@ class WithheldMailStore:
         return {record.id: record.value for record in await self._records.latest(organizer, commands)}
 
     async def add_combined(self, organizer: str, mailbox: str, event: str, person: str, now_ms: int) -> None:
-        """Record that a mailbox has tickets for an event, because its `+tag` address variants cannot be
-        searched for.
+        """Record that a mailbox has tickets for an event, under the address with the hash `person`.
+
+        A mailbox covers all `+tag` variants of an address, whose hashes could not be found otherwise.
         """
         await self._combined.update(
             organizer,

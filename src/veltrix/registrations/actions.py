@@ -509,12 +509,12 @@ class RegistrationOperations:
 
     async def transfer_splits_off(self, registration: Registration, seat: int, partition: int) -> bool:
         """Return whether a ticket transferred from this registration becomes a registration of its own."""
-        since = (
+        rules = (
             Since.TRANSFER_SPLITS_HOLD
             if registration.status is RegistrationStatus.HELD
             else Since.TRANSFER_SPLITS_ORDER
         )
-        return splits_off(registration, seat) and await self._submitter.gateway.has_rules(partition, since)
+        return splits_off(registration, seat) and await self._submitter.gateway.has_rules(partition, rules)
 
     @change_operation(
         "extend",
@@ -680,9 +680,9 @@ class RegistrationOperations:
         if link is None or registration is None or ticket is None:
             raise Problem("unknown_registration")
         if not any(self._links.signer.verify_ticket_link(link, holder) for holder in ticket.link_holders()):
-            earlier = earlier_versions(ticket.holder, ticket.holder_skips)
+            old_holders = earlier_versions(ticket.holder, ticket.holder_skips)
             is_previous_holder = any(
-                self._links.signer.verify_ticket_link(link, holder) for holder in earlier
+                self._links.signer.verify_ticket_link(link, holder) for holder in old_holders
             )
             raise Problem("link_replaced" if is_previous_holder else "unknown_registration")
         if ticket.passed_on is not UNSET:

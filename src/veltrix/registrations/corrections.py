@@ -153,7 +153,7 @@ class CorrectionOperations:
         settings: LiveSettings,
         submitter: CommandSubmitter,
         registrations: RegistrationOperations,
-        following: AddressPropagation,
+        address_propagation: AddressPropagation,
         files: AnswerFileStore,
     ) -> None:
         self._vault = vault
@@ -161,7 +161,7 @@ class CorrectionOperations:
         self._settings = settings
         self._submitter = submitter
         self._registrations = registrations
-        self.following = following
+        self.following = address_propagation
         self._files = files
 
     @Operation(
@@ -586,7 +586,7 @@ def _check_form(
     body: ChangeBody,
     old_person: Person,
     answers: dict[str, FormAnswer],
-    seat_answers: list[dict[str, FormAnswer] | None],
+    answers_by_ticket: list[dict[str, FormAnswer] | None],
 ) -> list[FieldFault]:
     """Validate the answers against the current form. One ticket's missing answer does not block another's."""
     old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.seats))
@@ -597,7 +597,7 @@ def _check_form(
             changed_keys[f"/seats/{len(ticket_answers)}"] = [
                 key for change in body.seats if change.number == ticket.number for key in change.answers
             ]
-            new_and_old = (seat_answers[index] or {}, old_ticket_answers[index] or {})
+            new_and_old = (answers_by_ticket[index] or {}, old_ticket_answers[index] or {})
             ticket_types.append(registration.ticket_types_of(ticket.number))
             ticket_answers.append(
                 _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, ticket_types[-1])

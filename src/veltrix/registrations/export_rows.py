@@ -105,12 +105,11 @@ class ReadableRows:
         )
 
     def rows(
-        self, registration: RegistrationOut, seats: Sequence[SeatRow], *, called_off: bool
+        self, registration: RegistrationOut, tickets: Sequence[SeatRow], *, called_off: bool
     ) -> Iterator[list[Any]]:
-        """Yield the rows of a registration, without tickets that were cancelled individually. `called_off`:
-        the event is cancelled."""
-        active = [item for item in seats if item.status == "active"] or (
-            list(seats) if registration.status in _ENDED_STATUSES else []
+        """Yield the rows of a registration, without tickets that were cancelled individually."""
+        active = [item for item in tickets if item.status == "active"] or (
+            list(tickets) if registration.status in _ENDED_STATUSES else []
         )
         if not self._by_ticket:
             yield [cell(_Row(registration, active, called_off)) for cell in self._cells]

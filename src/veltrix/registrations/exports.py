@@ -274,8 +274,15 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
     extra = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in metadata_keys))
     days = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
     draw = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
-    last = (*MONEY_COLUMNS, *draw) if by == "registration" else days
-    return [*standard, *extra, "note", "tags", *last, *_place_columns(cached_event.event.spec, by)], questions
+    trailing_columns = (*MONEY_COLUMNS, *draw) if by == "registration" else days
+    return [
+        *standard,
+        *extra,
+        "note",
+        "tags",
+        *trailing_columns,
+        *_place_columns(cached_event.event.spec, by),
+    ], questions
 
 
 def _place_columns(spec: EventSpec, by: str) -> list[str]:

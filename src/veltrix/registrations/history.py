@@ -294,7 +294,7 @@ class HistoryOperations:
             return Actor.ORGANIZER.value, audit_entries[position].name
         try:
             # Read one record, without waiting.
-            (record,) = await self._log.read(*position, 1, 0)
+            (record,) = await self._log.read(*position, max_records=1, wait_s=0)
             return decode_command(record.value).actor.value, None
         except (PortError, WireError, ValueError):  # the log no longer has it
             return None, None

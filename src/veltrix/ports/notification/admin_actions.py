@@ -96,7 +96,7 @@ class AdminAction:
     organizer: str
     created_ms: int
     wanted: NoticeFilter | None = None
-    """The filter for the affected notices. A replay without ids or statuses uses `REPLAYED`."""
+    """The filter for the affected notices. A replay without ids or statuses uses `REPLAYABLE_STATUSES`."""
     target: str = ""
     """An endpoint id or channel name, unless `AdminActionKind` says otherwise."""
     addresses: tuple[str, ...] = ()
@@ -135,10 +135,11 @@ class AdminActions(Protocol):
         ...
 
     async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
-        """Empty `payload` in an organizer's direct mails to or `by` these addresses; the actions stay.
+        """Clear the `payload` of an organizer's direct mails that were sent to or requested by these
+        addresses.
 
-        The address "" stands for test mails without `addresses`, but not for those with a `target`, which are
-        mails to members.
+        The actions themselves stay. The address "" selects test mails that have no `addresses`. It does not
+        select mails to team members, which have a `target`.
         """
         ...
 
@@ -182,8 +183,11 @@ class ActionExecutor(ActionProgress, Protocol):
         ...
 
     async def rewind(self, at: Progress, seq: int) -> bool:
-        """Continue after the action `seq`, if the progress is `at`; else return False. For actions that were
-        restored from an older state: all that exist were carried out, the next ones were not."""
+        """Move the progress back to the action `seq`. Return False if the progress is no longer `at`.
+
+        This is needed after the actions were restored from a backup: the restored actions were all executed,
+        but new actions will reuse the numbers after `seq`.
+        """
         ...
 
     async def reroute(self, organizer: str, *, own_account: bool) -> int:
@@ -202,9 +206,13 @@ class ActionExecutor(ActionProgress, Protocol):
         ...
 
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
-        """Change a notice to refused if it is accepted or being attempted: a bounce can arrive before the
-        result of its attempt, which is then ignored. Any other stays as it is. With `due_ms`, the notice
-        becomes pending instead, with all attempts of its schedule."""
+        """Mark an accepted or in-flight notice as refused because its mail bounced.
+
+        Other notices do not change.
+
+        A bounce can arrive before the attempt's result, which is then ignored. With `due_ms`, the notice
+        becomes pending instead, and its retry schedule restarts.
+        """
         ...
 
     async def change_target(self, target: Target) -> bool:

@@ -133,7 +133,7 @@ class UrlRejectionReason(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UrlRejection:
-    """The reason for rejecting a URL. For `NOT_PUBLIC`, `shown` has the address and its reserved use."""
+    """The reason for rejecting a URL. For `NOT_PUBLIC`, `detail` has the address and its reserved use."""
 
     unfit: UrlRejectionReason
     shown: str = ""

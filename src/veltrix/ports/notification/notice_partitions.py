@@ -42,8 +42,10 @@ def change_position(partition: int) -> int:
 
 
 def follow_up_partition(fact_partition: int) -> int:
-    """Return the partition of what is sent some time after a fact. It is not the fact's, because a recipient
-    gets only one notice of each fact."""
+    """Return the partition of a notice that is sent some time after its fact.
+
+    It differs from the fact's partition, because a recipient can have only one notice per partition and fact.
+    """
     return FOLLOW_UPS - fact_partition
 
 

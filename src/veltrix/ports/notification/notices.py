@@ -39,7 +39,9 @@ EMAIL: Final = "email"
 WRITTEN_TO_FILE: Final = "not sent: only written to a file"
 """Detail of a mail that the spool accepted. Indexes have this text."""
 TRANSPORT: Final = "email/transport"
-"""A row among the targets whose `why` is the `notification.channel` of a cluster's notification service."""
+"""The name of a pseudo-target whose `why` field stores the notification service's `notification.channel`
+setting.
+"""
 SPOOL: Final = "spool"
 """The name of the mail transport that writes files instead of sending."""
 UNSENT: Final = "unsent"
@@ -187,8 +189,8 @@ def account_target(organizer: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ConcurrencyLimit:
-    """The claim limits of one target: at `most` this many notices, at `rate_per_s` (0: unlimited) with bursts
-    of `burst`.
+    """The claim limits of one target: `max_concurrent` notices, at `rate_per_s` (0: unlimited) with bursts of
+    `burst`.
 
     With `hold`, a notice whose lease expired waits for an operator instead of being retried.
     """
@@ -269,7 +271,7 @@ class Planned:
 
 
 class Notices(Protocol):
-    """The inbox and the notices. Times are ms since the epoch."""
+    """The notice queue, and each partition's planning position. Times are ms since the epoch."""
 
     async def now_ms(self) -> int:
         """Return the time by the store's clock, which all processes share."""
@@ -343,9 +345,11 @@ class Notices(Protocol):
         ...
 
     async def release(self, *, send: bool) -> int:
-        """Make what is held due at once (`send`), or suppress it. Returns how many there were.
+        """Release all held notices, and return their number.
 
-        Ordered notices are pending again, so each waits for the one before it.
+        They become due if `send`, and suppressed otherwise.
+
+        Ordered notices become pending again, so each waits for its predecessor.
         """
         ...
 

@@ -187,7 +187,7 @@ class EventFactSource:
 
     async def _from_ledger(self, seq: int) -> tuple[bytes, str, bool]:
         """Return missed facts that are no longer cached, read from the ledger."""
-        cache, scanned = self._cache, 0
+        cache = self._cache
         if cache.floor - seq > limits.STREAM_RESUME_FACTS_MAX:
             return self._begin_event(missed=True)
         messages: list[bytes] = []
@@ -195,7 +195,7 @@ class EventFactSource:
             page = await self._queries.facts(cache.partition, seq, min(_PAGE_SIZE, cache.floor - seq))
             if not page:
                 break
-            seq, scanned = page[-1].seq, scanned + len(page)
+            seq = page[-1].seq
             messages += [
                 encode_fact_event(numbered, self._settings)
                 for numbered in page

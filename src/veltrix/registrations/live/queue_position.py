@@ -184,12 +184,12 @@ class QueuePositionStreams:
         submitter: CommandSubmitter,
         decisions: DecisionOperations,
         hub: StreamHub,
-        lines: WatchersByPartition,
+        watchers: WatchersByPartition,
     ) -> None:
         self._submitter = submitter
         self._decisions = decisions
         self._hub = hub
-        self._watchers = lines
+        self._watchers = watchers
 
     @Operation(
         "GET",
