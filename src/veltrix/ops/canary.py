@@ -41,7 +41,10 @@ class Api:
     key: str
 
     def request(self, method: str, path: str, body: Any = None, *, public: bool = False) -> tuple[int, Any]:
-        """Send a request and return (status, document). Raises `Refused` without an answer."""
+        """Send a request, and return its status and JSON body.
+
+        Raises `CanaryFailed` if no response arrives.
+        """
         data = None if body is None else json.dumps(body).encode()
         data = data or (b"" if method == "POST" else None)
         request = Request(f"{self.url}{path}", data, method=method)  # noqa: S310 - http(s) alone is configured
@@ -64,7 +67,10 @@ class Api:
             raise Refused(f"{self.url} does not answer: {getattr(error, 'reason', None) or error}") from error
 
     def request_ok(self, step: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
-        """Send a request and return its JSON body. Raises `Refused` unless it succeeds."""
+        """Send a request and return its JSON body.
+
+        Raises `CanaryFailed`, naming `step`, unless it succeeds.
+        """
         status, document = self.request(method, path, body, public=public)
         if status == 202:
             raise Refused(f"{step} was accepted, but not decided in time: nobody decides, or too slowly")
@@ -77,42 +83,44 @@ class Api:
 def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     """Create an event and register for it.
 
-    Return (results, registration id, event id), or raise `Refused`.
+    Return (results, registration id, event id), or raise `CanaryFailed`.
     """
     began_s = time.monotonic()
-    event = str(api.request_ok("creating an event", "POST", "/v1/events", _event())["id"])
-    api.request_ok("opening it", "POST", f"/v1/events/{event}/open")
-    created_s = time.monotonic() - began_s
+    event_id = str(api.request_ok("creating an event", "POST", "/v1/events", _event())["id"])
+    api.request_ok("opening it", "POST", f"/v1/events/{event_id}/open")
+    creation_time_s = time.monotonic() - began_s
     body = {"contact": {"name": "Canary", "email": address, "locale": "en"}, "seats": [{"category": "std"}]}
     began_s = time.monotonic()
-    response = api.request_ok("registering", "POST", f"/v1/events/{event}/registrations", body, public=True)
-    decided_s = time.monotonic() - began_s
+    response = api.request_ok(
+        "registering", "POST", f"/v1/events/{event_id}/registrations", body, public=True
+    )
+    registration_time_s = time.monotonic() - began_s
     registration = response.get("registration", {})
     if registration.get("status") != "confirmed":
         raise Refused(f"the registration is {registration.get('status', 'undecided')}, not confirmed")
     results = [
-        ok("canary: an event", f"created and opened in {created_s:.2f} s"),
-        ok("canary: a registration", f"decided and answered in {decided_s:.2f} s")
-        if decided_s <= DECIDED_WITHIN_S
+        ok("canary: an event", f"created and opened in {creation_time_s:.2f} s"),
+        ok("canary: a registration", f"decided and answered in {registration_time_s:.2f} s")
+        if registration_time_s <= DECIDED_WITHIN_S
         else warning(
             "canary: a registration",
-            f"decided and answered in {decided_s:.1f} s",
+            f"decided and answered in {registration_time_s:.1f} s",
             "find the slow step with veltrix top",
         ),
     ]
-    return results, str(registration["id"]), event
+    return results, str(registration["id"]), event_id
 
 
 async def check_notice(
-    registration: str, statuses: Statuses, within_s: float = NOTIFIED_WITHIN_S
+    registration: str, read_statuses: Statuses, within_s: float = NOTIFIED_WITHIN_S
 ) -> CheckResult:
-    """Wait until the canary's notice is accepted."""
+    """Wait until the mail channel has accepted the canary's confirmation mail."""
     import asyncio
 
     name, began_s = "canary: its notice", time.monotonic()
     notices: list[tuple[str, str, str]] = []
     while time.monotonic() - began_s < within_s:
-        notices = await statuses(registration)
+        notices = await read_statuses(registration)
         if notices and all(status == "accepted" for _, status, _ in notices):
             channels = ", ".join(sorted({channel for channel, *_ in notices}))
             return ok(name, f"accepted by {channels} in {time.monotonic() - began_s:.1f} s")
@@ -133,19 +141,19 @@ def cancel_event(api: Api, event: str) -> CheckResult:
     """Cancel the canary's event."""
     try:
         api.request_ok("cancelling the event", "POST", f"/v1/events/{event}/cancel")
-    except Refused as refused:
-        return warning("canary: its end", str(refused), f"cancel the event {event} by hand")
+    except Refused as error:
+        return warning("canary: its end", str(error), f"cancel the event {event} by hand")
     return ok("canary: its end", "the event is cancelled")
 
 
 def _event() -> dict[str, Any]:
-    begins = datetime.now(UTC) + timedelta(days=30)
+    starts_at = datetime.now(UTC) + timedelta(days=30)
     return {
         "slug": f"canary-{secrets.token_hex(4)}",
         "title": {"default": "en", "values": {"en": "Canary: please ignore"}},
         "time_zone": "UTC",
-        "starts_at": f"{begins:%Y-%m-%dT%H:%M}",
-        "ends_at": f"{begins + timedelta(hours=1):%Y-%m-%dT%H:%M}",
+        "starts_at": f"{starts_at:%Y-%m-%dT%H:%M}",
+        "ends_at": f"{starts_at + timedelta(hours=1):%Y-%m-%dT%H:%M}",
         "pools": [{"key": "main", "capacity": 1}],
         "categories": [
             {

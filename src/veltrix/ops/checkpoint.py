@@ -27,7 +27,7 @@ from veltrix.ports.ledger import Ledger, LedgerRows, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.processing.batch import collect_changes
 
-AUDIT_TERM: Final = Term(0, 1)
+AUDIT_TERM: Final = Term(epoch=0, revision=1)
 """The fencing token with which the audit writes to its in-memory ledger."""
 
 
@@ -55,12 +55,18 @@ async def rebuild_checkpoint(
             head = await target.rebind(partition, AUDIT_TERM, "audit", lost_log)
             state.next_offset, state.log_time_ms = batch[-1].offset + 1, batch[-1].log_time_ms
             state.next_seq += sum(decision.facts for decision in batch)
-            applied = [decode_fact(data) for data in facts[partition][head.next_seq - 1 : state.next_seq - 1]]
-            for numbered in applied:
+            batch_facts = [
+                decode_fact(data) for data in facts[partition][head.next_seq - 1 : state.next_seq - 1]
+            ]
+            for numbered_fact in batch_facts:
                 # Apply the fact to the partition's state.
-                evolve(state, numbered.fact)
-                on_fact(numbered)
-            await target.commit(collect_changes(state, AUDIT_TERM, head.next_offset, "", batch, applied))
+                evolve(state, numbered_fact.fact)
+                on_fact(numbered_fact)
+            await target.commit(
+                collect_changes(
+                    state, AUDIT_TERM, head.next_offset, last_hash="", decisions=batch, facts=batch_facts
+                )
+            )
     return sum(map(len, decisions.values()))
 
 

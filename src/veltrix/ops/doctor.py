@@ -82,7 +82,7 @@ class DoctorOptions:
     test_alerts: bool = False
 
 
-async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) -> list[CheckResult]:
+async def examine_all(loaded_config: Loaded, options: DoctorOptions, report: Report) -> list[CheckResult]:
     """Run all checks in order; `report` is called with each result at once."""
     results: list[CheckResult] = []
 
@@ -93,11 +93,11 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
             report(result)
         return all(result.state is not State.FAILED for result in new_results)
 
-    config = loaded.config
-    add(_check_secret_files(loaded))
+    config = loaded_config.config
+    add(_check_secret_files(loaded_config))
     add(_check_certificates(config))
     if config.clustered:
-        add(_engine_results(await examine_engines(config, None)))
+        add(_engine_results(await examine_engines(config, processes=None)))
         add(await _check_schemas(config))
         add(await examine_owners(config))
         add(await examine_progress(config))
@@ -111,7 +111,7 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
             add(await examine_problems(config))
     if options.test_alerts:
         add(await send_test_alerts(config))
-    # A server that a restored one has replaced runs no services to check.
+    # A retired server has been replaced by a restored copy, and runs no services to check.
     if is_retired(config):
         return results
     url = options.url or (config.http.url() if config.clustered else config.http.local_url())
@@ -141,7 +141,8 @@ def _engine_results(findings: Sequence[Finding]) -> list[CheckResult]:
     available = [
         name for code, name in _ENGINES.items() if code not in unavailable and "clients" not in unavailable
     ]
-    # The owner is the operator's login. `veltrix config check` reports a service that uses it.
+    # Omit the finding that `veltrix_owner` is too privileged: the operator is meant to log in with that role.
+    # `veltrix config check` reports a service that uses it.
     results = of_findings(
         finding for finding in findings if not finding.what.startswith("the role veltrix_owner ")
     )
@@ -150,11 +151,11 @@ def _engine_results(findings: Sequence[Finding]) -> list[CheckResult]:
     return results
 
 
-def _check_secret_files(loaded: Loaded) -> list[CheckResult]:
-    key_file = loaded.config.secrets.master_key_file
-    results = of_findings(judge_files(loaded))
+def _check_secret_files(loaded_config: Loaded) -> list[CheckResult]:
+    key_file = loaded_config.config.secrets.master_key_file
+    results = of_findings(judge_files(loaded_config))
     exists = os.path.exists(key_file)  # noqa: PTH110 - a Path raises an error for what this user may not see
-    if not exists and loaded.config.clustered:
+    if not exists and loaded_config.config.clustered:
         remedy = "copy the deployment's key file there; for a new deployment, run `veltrix cluster prepare`"
         results.append(failed("secrets.master_key_file", f"{key_file} does not exist", remedy))
     elif exists and not os.access(key_file, os.R_OK):
@@ -196,12 +197,12 @@ def _check_server_certificate(host: str, port: int) -> CheckResult:
 
 def judge_expiry(name: str, not_after: float, now_s: float | None = None) -> CheckResult:
     """Check the expiry time `not_after` of a certificate, in seconds since the epoch."""
-    left_s = not_after - (time.time() if now_s is None else now_s)
-    if left_s <= 0:
-        message = f"expired {-left_s / _DAY_S:.0f} days ago"
+    remaining_s = not_after - (time.time() if now_s is None else now_s)
+    if remaining_s <= 0:
+        message = f"expired {-remaining_s / _DAY_S:.0f} days ago"
         return failed(name, message, "replace it, and restart the processes that use it")
-    message = f"valid for {left_s / _DAY_S:.0f} days"
-    if left_s < EXPIRES_SOON_S:
+    message = f"valid for {remaining_s / _DAY_S:.0f} days"
+    if remaining_s < EXPIRES_SOON_S:
         return warning(name, message, "renew it now, and automate renewal")
     return ok(name, message)
 
@@ -211,11 +212,11 @@ async def _check_schemas(config: Config) -> list[CheckResult]:
     from veltrix.app.engines import AUDIT_ROLE, REGISTRATION_ROLE, postgres_settings
 
     results = []
-    for database, role, vault in (("ledger", AUDIT_ROLE, False), ("vault", REGISTRATION_ROLE, True)):
+    for database, role, is_vault in (("ledger", AUDIT_ROLE, False), ("vault", REGISTRATION_ROLE, True)):
         name = f"schema of the {database}"
         try:
-            settings = postgres_settings(config, "veltrix-doctor", role, vault=vault)
-            schema = await examine_schema(settings, vault=vault)
+            settings = postgres_settings(config, "veltrix-doctor", role, vault=is_vault)
+            schema = await examine_schema(settings, vault=is_vault)
         except PortError as error:
             results.append(skipped(name, str(error), "fix PostgreSQL first, or grant the role read access"))
             continue
@@ -231,7 +232,7 @@ async def _check_schemas(config: Config) -> list[CheckResult]:
             results.append(
                 failed(f"constraints of the {database}", f"{', '.join(schema.constraints)} missing", remedy)
             )
-        elif not vault:
+        elif not is_vault:
             results.append(ok(f"constraints of the {database}", "present and validated"))
     return results
 
@@ -310,10 +311,10 @@ def _check_disk(directory: Path) -> list[CheckResult]:
     return results or [ok("disk", f"{check.free_bytes / 2**30:,.0f} GiB are free for {directory}")]
 
 
-def _check_registration_service(url: str, checked: Collection[str]) -> list[CheckResult]:
+def _check_registration_service(url: str, reported_checks: Collection[str]) -> list[CheckResult]:
     """Check that the registration service responds, is ready and has the right time.
 
-    If it is ready, problems whose check is in `checked` are not reported a second time.
+    If it is ready, problems from `reported_checks` are not reported a second time.
     """
     opener = build_opener(ProxyHandler({}))
     requested_s = time.time()
@@ -335,7 +336,7 @@ def _check_registration_service(url: str, checked: Collection[str]) -> list[Chec
             )
         ]
     if status == 200:
-        problems = [problem for problem in problems if problem.check not in checked]
+        problems = [problem for problem in problems if problem.check not in reported_checks]
     results = judge_service(url, checks, problems, ready=status == 200)
     if date := headers.get("date"):
         ahead_s = parsedate_to_datetime(date).timestamp() - requested_s
@@ -374,11 +375,11 @@ async def _run_canary(config: Config, url: str, mail_to: str) -> list[CheckResul
     try:
         async with _canary_api_key(config) as key:
             api = Api(url, key)
-            results, registration, event = await asyncio.to_thread(
+            results, registration, event_id = await asyncio.to_thread(
                 register, api, mail_to or _sender_address(config)
             )
             results.append(await _check_canary_mail(config, registration))
-            results.append(await asyncio.to_thread(cancel_event, api, event))
+            results.append(await asyncio.to_thread(cancel_event, api, event_id))
             return results
     except Refused as refused:
         return [failed("canary", str(refused), "see registration's log, and veltrix top for delays")]
@@ -402,13 +403,13 @@ async def _canary_api_key(config: Config) -> AsyncIterator[str]:
     if configured_key:
         yield configured_key
         return
-    async with api_keys(config) as access:
-        key, text = new_api_key(ORGANIZER, [Scope.WRITE], SystemEntropy(), SystemClock(), "canary")
-        await access.add(key)
+    async with api_keys(config) as key_store:
+        key, secret = new_api_key(ORGANIZER, [Scope.WRITE], SystemEntropy(), SystemClock(), "canary")
+        await key_store.add(key)
         try:
-            yield text
+            yield secret
         finally:
-            await access.revoke(key.id)
+            await key_store.revoke(key.id)
 
 
 async def _check_canary_mail(config: Config, registration: str) -> CheckResult:
@@ -418,7 +419,9 @@ async def _check_canary_mail(config: Config, registration: str) -> CheckResult:
     async with opened_trace_stores(config) as (_, _, deliveries, _):
 
         async def statuses(registration_id: str) -> list[tuple[str, str, str]]:
-            matches = await deliveries.search(NoticeFilter(registration=registration_id), None, 10)
+            matches = await deliveries.search(
+                NoticeFilter(registration=registration_id), before=None, limit=10
+            )
             return [(delivery.notice.channel, delivery.status.value, delivery.detail) for delivery in matches]
 
         result = await check_notice(registration, statuses)

@@ -39,17 +39,14 @@ class _Draw:
     seated: set[str] = field(default_factory=set)
     """The registration ids of the winners."""
     passed: int = 0
-    """How many positions of `order` have been processed."""
+    """The index in `drawn_order` of the next entry to be decided."""
     ended: int = 0
     """How many entries were permanently removed before the list closed."""
     last_arrival: int = -1
 
 
 class DrawAudit:
-    """Audits draws from the facts passed to `read`, which must be in order within each partition.
-
-    `finished` counts the completed draws.
-    """
+    """Audits draws from the facts passed to `read`, which must be in order within each partition."""
 
     def __init__(self, is_valid_signature: SignatureCheck) -> None:
         self._is_valid_signature = is_valid_signature
@@ -71,27 +68,31 @@ class DrawAudit:
 
     def _read_event(self, fact: Fact, event: Event, now_ms: int) -> Iterator[str]:
         terms, progress, draw = event.spec.draw, event.draw, self._draws.get(event.id)
-        is_fixed = draw is not None and (draw.listed or draw.progress is not None)
-        if draw is not None and is_fixed and (terms is None or terms.commitment != draw.terms.commitment):
+        is_commitment_final = draw is not None and (draw.listed or draw.progress is not None)
+        if (
+            draw is not None
+            and is_commitment_final
+            and (terms is None or terms.commitment != draw.terms.commitment)
+        ):
             yield "the commitment changed after the first entry"
         if terms is None:
             return
         draw = self._draws.setdefault(event.id, _Draw(terms))
-        before, draw.terms, draw.progress = draw.progress, terms, progress
+        previous, draw.terms, draw.progress = draw.progress, terms, progress
         if progress is None:
             return
         if fact.kind is FactKind.DRAW_CLOSED:
             yield from (
-                _check_closing(draw, progress, now_ms) if before is None else ["the list was fixed twice"]
+                _check_closing(draw, progress, now_ms) if previous is None else ["the list was fixed twice"]
             )
-        elif fact.kind is FactKind.DRAW_ROUND_FIXED and before is not None and before.awaits_relay:
-            expected = protocol.deciding_round(now_ms, progress.latest_round or 0)
-            if (progress.list_hash, progress.round) != (before.list_hash, expected):
+        elif fact.kind is FactKind.DRAW_ROUND_FIXED and previous is not None and previous.awaits_relay:
+            expected_round = protocol.deciding_round(now_ms, progress.latest_round or 0)
+            if (progress.list_hash, progress.round) != (previous.list_hash, expected_round):
                 yield f"round {progress.round} does not follow from the time and the relay's latest round"
-        elif before is None or (before.list_hash, before.round) != (progress.list_hash, progress.round):
+        elif previous is None or (previous.list_hash, previous.round) != (progress.list_hash, progress.round):
             yield "the list or the round changed after closing"
         elif fact.kind is FactKind.DRAW_REVEALED:
-            yield from self._check_reveal(draw, progress) if before.secret is None else ["a second reveal"]
+            yield from self._check_reveal(draw, progress) if previous.secret is None else ["a second reveal"]
         elif fact.kind is FactKind.DRAW_FINISHED:
             yield from _check_results(draw, progress)
             self._draws[event.id] = _Draw(terms, progress)
@@ -106,9 +107,13 @@ class DrawAudit:
                 yield "a draw without the beacon has a signature"
         elif signature is None or not self._is_valid_signature(progress.round, signature):
             yield f"the signature is not that of round {progress.round}"
-        owners = {protocol.entry_id(registration_id): registration_id for registration_id in draw.listed}
+        registration_by_entry = {
+            protocol.entry_id(registration_id): registration_id for registration_id in draw.listed
+        }
         seed = protocol.seed(secret, progress.list_hash, signature)
-        draw.order = [owners[entry] for entry in protocol.drawn_order(seed, owners)]
+        draw.order = [
+            registration_by_entry[entry] for entry in protocol.drawn_order(seed, registration_by_entry)
+        ]
 
 
 def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator[str]:
@@ -117,7 +122,7 @@ def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator
         yield f"the list is not that of the {len(draw.listed)} entries"
     if len({entry.mailbox for entry in draw.listed.values()}) != len(draw.listed):
         yield "a mailbox is on the list twice"
-    if progress.removals and sum(progress.removals[way] for way in protocol.SKIPPED) != draw.ended:
+    if progress.removals and sum(progress.removals[reason] for reason in protocol.SKIPPED) != draw.ended:
         yield f"the list does not count the {draw.ended} entries that were removed"
     if now_ms < draw.terms.closes_ms:
         yield "the list was fixed before its time"
@@ -153,7 +158,7 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
     if draw is None:
         yield f"{registration_id} is an entry without a draw"
         return
-    # An entry that lapses when its turn comes still counts as a winner.
+    # A winning entry counts as a winner even if it expires (`LAPSED`) at the moment it is drawn.
     is_lapsed_winner = fact.reason == LAPSED and registration_id in draw.undecided
     if fact.reason == DRAWN or is_lapsed_winner:
         yield from _check_turn(draw, registration, entry.place)

@@ -59,6 +59,7 @@ class Verification:
     """The reason for each failed check."""
     weaknesses: list[Weakness] = field(default_factory=list)
     late_ms: int = 0
+    """How long after the announced closing time the list and the beacon round became final."""
     seed: str | None = None
     """The random seed; None unless the proof is valid and its secret revealed."""
     order: list[str] = field(default_factory=list)
@@ -113,28 +114,32 @@ def read_results(path: Path) -> list[str]:
     return _read_lines(path, _RESULT_LINE, "the results of a draw", "an entry with its outcome").lines
 
 
-def _read_lines(path: Path, pattern: re.Pattern[str], file_name: str, line_name: str) -> SavedList:
-    saved, text = _read(path, limits.DRAW_LIST_MAX_BYTES)
+def _read_lines(
+    path: Path, pattern: re.Pattern[str], file_description: str, line_description: str
+) -> SavedList:
+    raw_bytes, text = _read(path, limits.DRAW_LIST_MAX_BYTES)
     lines = []
     for number, line in enumerate(map(str.strip, io.StringIO(text, None)), 1):
         if pattern.fullmatch(line):
             lines.append(line)
         elif line:
-            raise UnusableInput(f"{path} is not {file_name}: line {number:,} is not {line_name}")
-    return SavedList(lines, protocol.list_hash(saved))
+            raise UnusableInput(
+                f"{path} is not {file_description}: line {number:,} is not {line_description}"
+            )
+    return SavedList(lines, protocol.list_hash(raw_bytes))
 
 
 def _read(path: Path, max_bytes: int) -> tuple[bytes, str]:
     """Return the file's raw bytes and its text. Accepts gzip, a byte order mark and PowerShell's UTF-16."""
     try:
         with path.open("rb") as file:
-            saved = content = file.read(max_bytes + 1)
+            raw_bytes = content = file.read(max_bytes + 1)
         if content.startswith(_GZIP) and len(content) <= max_bytes:
             content = gzip.GzipFile(fileobj=io.BytesIO(content)).read(max_bytes + 1)
         if len(content) > max_bytes:
             raise UnusableInput(f"{path} has more than {max_bytes:,} bytes, which is too much for this file")
         is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return saved, content.decode("utf-16" if is_utf16 else "utf-8-sig")
+        return raw_bytes, content.decode("utf-16" if is_utf16 else "utf-8-sig")
     except (gzip.BadGzipFile, EOFError, zlib.error, UnicodeDecodeError):
         raise UnusableInput(f"{path} is damaged, or not a text file") from None
     except OSError as error:
@@ -169,14 +174,14 @@ def verify(
             faults[Check.SIGNATURE] = _signature_fault(proof, public_key)
     is_test = proof.signature is not None and public_key != protocol.QUICKNET.public_key
     result = Verification(weaknesses=weaknesses_of(proof, is_test=is_test), late_ms=late_ms(proof))
-    requests = {} if faults[Check.LIST] else dict(map(_parse_line, lines))
-    requests.pop("removed", None)
-    result.seats, result.outside = requests.pop("seats", ()), requests.pop("outside", ())
+    requested_seats = {} if faults[Check.LIST] else dict(map(_parse_line, lines))
+    requested_seats.pop("removed", None)
+    result.seats, result.outside = requested_seats.pop("seats", ()), requested_seats.pop("outside", ())
     if proof.secret is not None and not any(faults.values()):
         result.seed = protocol.seed(proof.secret, proof.list_hash, proof.signature)
-        result.order = protocol.drawn_order(result.seed, requests)
+        result.order = protocol.drawn_order(result.seed, requested_seats)
         if results is not None:
-            faults[Check.WINNERS] = _check_winners(proof, requests, results, result)
+            faults[Check.WINNERS] = _check_winners(proof, requested_seats, results, result)
         elif proof.protocol != protocol.VERSION_1:
             result.weaknesses.append(Weakness.NO_RESULTS)
     result.passed = [check for check in Check if faults.get(check) == ""]
@@ -190,31 +195,33 @@ def _parse_line(line: str) -> tuple[str, Seats]:
 
 
 def _check_winners(
-    proof: DrawProof, requests: dict[str, Seats], results: list[str], verification: Verification
+    proof: DrawProof, requested_seats: dict[str, Seats], results: list[str], verification: Verification
 ) -> str:
     """Return an error message, or "" after adding the verified outcomes to `verification`."""
     if proof.protocol == protocol.VERSION_1 or proof.results_hash is None:
         return "the proof names no results: it is of version 1, or was saved before the draw finished"
     if protocol.list_hash(protocol.list_file(results)) != proof.results_hash:
         return "the file is not the results that the proof names"
-    if [line.split()[0] for line in results] != list(requests):
+    if [line.split()[0] for line in results] != list(requested_seats):
         return "the results have other entries than the list"
     outcomes = {entry: EntryOutcome(outcome) for entry, outcome in map(str.split, results)}
     withdrawn = {entry for entry, outcome in outcomes.items() if outcome is EntryOutcome.WITHDRAWN}
-    # In version 3, withdrawn entries still count when the winners are computed.
-    deferred = withdrawn if proof.protocol == protocol.VERSION_3 else set()
-    remaining = (
-        entry for entry in verification.order if outcomes[entry] not in protocol.SKIPPED or entry in deferred
+    # In protocol version 3, withdrawn entries still count when the winners are computed.
+    counted_withdrawals = withdrawn if proof.protocol == protocol.VERSION_3 else set()
+    competing_entries = (
+        entry
+        for entry in verification.order
+        if outcomes[entry] not in protocol.SKIPPED or entry in counted_withdrawals
     )
-    winners = protocol.winners(remaining, verification.seats, requests)
+    winners = protocol.winners(competing_entries, verification.seats, requested_seats)
     for place, entry in enumerate(verification.order, 1):
-        if entry not in deferred and (entry in winners) != (outcomes[entry] is EntryOutcome.WON):
+        if entry not in counted_withdrawals and (entry in winners) != (outcomes[entry] is EntryOutcome.WON):
             expected = "win" if entry in winners else "wait"
             return f"place {place:,} had to {expected}, but the results say {outcomes[entry]}"
     verification.outcomes = outcomes
     if {EntryOutcome.CANCELLED, EntryOutcome.ERASED}.intersection(outcomes.values()):
         verification.weaknesses.append(Weakness.INTERVENED)
-    if winners & deferred:
+    if winners & counted_withdrawals:
         verification.weaknesses.append(Weakness.WINNER_WITHDRAWN)
     return ""
 
@@ -226,10 +233,10 @@ def _list_fault(proof: DrawProof, lines: list[str]) -> str:
         if not proof.removals or lines[:1] != [protocol.removals_line(proof.removals)]:
             return "the file does not begin with the removals that the proof names"
         del rows[0]
-    names, pools = [name for name, _ in rows], len(rows[0][1]) if header and rows else 0
+    names, pool_count = [name for name, _ in rows], len(rows[0][1]) if header and rows else 0
     entries = names[len(header) :]
-    has_form = names[: len(header)] == header and all(map(_ENTRY.fullmatch, entries))
-    if not has_form or any(len(seats) != pools for _, seats in rows):
+    is_well_formed = names[: len(header)] == header and all(map(_ENTRY.fullmatch, entries))
+    if not is_well_formed or any(len(seats) != pool_count for _, seats in rows):
         return f"the file is not a list of {proof.protocol}"
     for number, (previous, entry) in enumerate(pairwise(entries), 2):
         if entry <= previous:
@@ -243,7 +250,7 @@ def _list_fault(proof: DrawProof, lines: list[str]) -> str:
 
 def _round_fault(proof: DrawProof) -> str:
     """Check that the right round of drand, the public randomness beacon, was chosen for the draw."""
-    closed_ms, fixed_ms = time_ms(proof.closed_at), time_ms(proof.round_fixed_at)
+    closed_ms, round_chosen_ms = time_ms(proof.closed_at), time_ms(proof.round_fixed_at)
     if closed_ms < time_ms(proof.closes_at):
         return "the list was fixed before the announced time"
     if proof.chain_hash is None:
@@ -252,14 +259,14 @@ def _round_fault(proof: DrawProof) -> str:
     if proof.chain_hash != protocol.QUICKNET.chain_hash:
         return "the beacon is not drand's quicknet"
     expected = protocol.round_after(closed_ms)
-    if proof.protocol != protocol.VERSION_1 and (fixed_ms or proof.given_up_at is None):
+    if proof.protocol != protocol.VERSION_1 and (round_chosen_ms or proof.given_up_at is None):
         if proof.round is None and proof.secret is None:
-            return ""  # the draw waits for a relay
-        if proof.latest_round is None or fixed_ms < closed_ms:
+            return ""  # no round is chosen until a drand server (relay) responds
+        if proof.latest_round is None or round_chosen_ms < closed_ms:
             return "the round was not chosen after the list was fixed"
-        if proof.secret is not None and time_ms(proof.published_at) < fixed_ms:
+        if proof.secret is not None and time_ms(proof.published_at) < round_chosen_ms:
             return "the proof does not say when the list and its round were published"
-        expected = protocol.deciding_round(fixed_ms, proof.latest_round)
+        expected = protocol.deciding_round(round_chosen_ms, proof.latest_round)
     if proof.round != expected:
         return f"round {expected} had to decide, not round {proof.round}"
     given_up_ms = parse_instant(proof.given_up_at or "")

@@ -139,13 +139,13 @@ SKEW_ADVICE_S: Final = 1.0
 SKEW_DANGER_S: Final = limits.STAMP_AHEAD_MS / 1000
 
 
-def judge_clock(name: str, ahead_s: float, slack_s: float) -> Iterator[Finding]:
-    """Compare a clock with this machine's; `slack_s` is the uncertainty of `ahead_s`."""
-    skew_s = max(0.0, abs(ahead_s) - slack_s)
+def judge_clock(name: str, ahead_s: float, uncertainty_s: float) -> Iterator[Finding]:
+    """Yield a finding if a clock, which is `ahead_s` ahead of this machine's, is too far off."""
+    skew_s = max(0.0, abs(ahead_s) - uncertainty_s)
     if skew_s < SKEW_ADVICE_S:
         return
-    finding = danger if skew_s >= SKEW_DANGER_S else advice
-    yield finding(
+    make_finding = danger if skew_s >= SKEW_DANGER_S else advice
+    yield make_finding(
         "clock_skew",
         f"the clock of {name}",
         f"{skew_s:.1f} s {'ahead of' if ahead_s > 0 else 'behind'} this machine's",

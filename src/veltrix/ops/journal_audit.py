@@ -40,7 +40,10 @@ class JournalReport:
 
 
 class _Transit(NamedTuple):
-    """The key of movements that must add up to zero: those of one payment or one legacy rebooking."""
+    """The key of movements that must add up to zero: those of one payment or one legacy rebooking.
+
+    A legacy rebooking moved a registration to another date before the business rules had a journal.
+    """
 
     organizer: str
     currency: str
@@ -96,13 +99,13 @@ class _DerivedJournal:
 
     async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
         """Add a movement into or out of transit to the balance of its payment or legacy rebooking."""
-        arrives, job = entry.from_pot is Pot.TRANSIT, ""
+        arrives, job_id = entry.from_pot is Pot.TRANSIT, ""
         if series := self._series.get(row.event):
-            job = await self._rebookings.job_of(fact, series, arrives=arrives)
-        transit = _Transit(row.organizer, row.currency, job or entry.payment)
-        self.transit[transit] += -entry.amount_minor if arrives else entry.amount_minor
-        if not arrives or transit not in self.last_moves:
-            self.last_moves[transit] = row
+            job_id = await self._rebookings.job_of(fact, series, arrives=arrives)
+        key = _Transit(row.organizer, row.currency, job_id or entry.payment)
+        self.transit[key] += -entry.amount_minor if arrives else entry.amount_minor
+        if not arrives or key not in self.last_moves:
+            self.last_moves[key] = row
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,19 +137,19 @@ class JournalAudit:
 
         The ledger is read again after the jobs, because a job that just finished has added facts.
         """
-        suspects = [transit for transit, amount_minor in derived.transit.items() if amount_minor]
-        if not suspects:
+        unbalanced_keys = [key for key, amount_minor in derived.transit.items() if amount_minor]
+        if not unbalanced_keys:
             return []
         # Money may be in transit while a job of its event is still scheduled.
         jobs = await self.documents.due(JOB, now_ms + limits.AUDIT_JOBS_DUE_MS, limits.AUDIT_JOBS_MAX)
         busy_events = {job.event for job in jobs}
         await derived.read(self.partitions, progress)
         return [
-            f"{amount_minor} {transit.currency} (minor units) of {transit.subject} are stuck in transit "
+            f"{amount_minor} {key.currency} (minor units) of {key.subject} are stuck in transit "
             f"at {row.registration}"
-            for transit in suspects
-            if (amount_minor := derived.transit[transit])
-            and (row := derived.last_moves[transit]).event not in busy_events
+            for key in unbalanced_keys
+            if (amount_minor := derived.transit[key])
+            and (row := derived.last_moves[key]).event not in busy_events
         ]
 
     async def _differing_row(

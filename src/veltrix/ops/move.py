@@ -1,12 +1,12 @@
-"""`veltrix move`: copies an embedded deployment into an empty cluster, with the same ids, offsets and times.
+"""`veltrix move`: copies a single-machine deployment into an empty cluster, keeping ids, offsets and times.
 
-1. Check that neither side is in use: the data directory's lock, an empty target, no running process in etcd.
-2. Mark the target ledger as belonging to no log, so that no process uses it (`DatabaseImport.mark`).
-3. Copy the log, record by record, to the same partition, offset and append time, and read it back.
-4. Copy keys, ledger, notices and API keys, and compare every row.
-5. Audit both sides, mark the data directory as moved, then remove the target's mark.
+1. Check that the data directory is not locked, that the cluster is empty, and that none of its services run.
+2. Mark the cluster's ledger as being imported, so that no process uses it (`DatabaseImport.mark`).
+3. Copy the command log, record by record, to the same partition, offset and append time, and read it back.
+4. Copy encryption keys, ledger, notices and API keys, and compare every row.
+5. Audit both sides, mark the data directory as moved, then remove the mark of step 2.
 
-An interrupted move leaves a mark and can be run again. Until step 5 the data directory still works, too.
+An interrupted move can be run again. The data directory stays usable until step 5.
 """
 
 from __future__ import annotations
@@ -94,8 +94,8 @@ async def move(config: Config, source: Path, command: str, step: Step) -> MoveRe
     data.refuse_lost_files()
     async with AsyncExitStack() as stack:
         stack.enter_context(DataDirectoryLock(source))
-        moving = await _Move.open(stack, config, data, command, step)
-        return await moving.run()
+        operation = await _Move.open(stack, config, data, command, step)
+        return await operation.run()
 
 
 @dataclass(slots=True)
@@ -118,7 +118,7 @@ class _Move:
     """The writer that copies log records to Kafka."""
     target: KafkaLog
     platform: DatabaseImport
-    """The import into the cluster's main database. `vault` imports the encryption keys."""
+    """The import into the cluster's main database. `vault_import` is for the encryption keys."""
     vault: DatabaseImport
     postgres: Postgres
     report: MoveReport
@@ -130,28 +130,43 @@ class _Move:
         """Open both sides without changing them."""
         source = data.path
         dump = Dump(source)
-        log = await SqliteLog.open(source / "log.db", read_only=True)
-        stack.push_async_callback(log.close)
-        ledger = await SqliteLedger.open(source / "ledger.db", read_only=True)
-        stack.push_async_callback(ledger.close)
+        source_log = await SqliteLog.open(source / "log.db", read_only=True)
+        stack.push_async_callback(source_log.close)
+        source_ledger = await SqliteLedger.open(source / "ledger.db", read_only=True)
+        stack.push_async_callback(source_ledger.close)
         etcd = await open_etcd(config, stack)
-        copy = LogCopy(kafka_settings(config, _NAME))
-        target = await KafkaLog.open(
+        log_copy = LogCopy(kafka_settings(config, _NAME))
+        target_log = await KafkaLog.open(
             kafka_settings(config, _NAME),
-            generation=log.identity.generation,
+            generation=source_log.identity.generation,
             write=False,
             partitions=config.log.partitions,
         )
-        stack.push_async_callback(target.close)
-        platform = await DatabaseImport.open(postgres_settings(config, _NAME, OWNER), vault=False)
-        stack.callback(platform.close)
-        vault = await DatabaseImport.open(postgres_settings(config, _NAME, OWNER, vault=True), vault=True)
-        stack.callback(vault.close)
+        stack.push_async_callback(target_log.close)
+        main_import = await DatabaseImport.open(postgres_settings(config, _NAME, OWNER), vault=False)
+        stack.callback(main_import.close)
+        vault_import = await DatabaseImport.open(
+            postgres_settings(config, _NAME, OWNER, vault=True), vault=True
+        )
+        stack.callback(vault_import.close)
         postgres = await open_postgres(config, _NAME, OWNER, stack)
         return cls(
-            config, data, command, step, dump, dump.heads(), log, ledger, etcd, copy, target, platform, vault,
-            postgres, MoveReport(str(source)),
-        )  # fmt: skip
+            config,
+            data,
+            command,
+            step,
+            dump,
+            dump.heads(),
+            source_log,
+            source_ledger,
+            etcd,
+            log_copy,
+            target_log,
+            main_import,
+            vault_import,
+            postgres,
+            MoveReport(str(source)),
+        )
 
     async def run(self) -> MoveReport:
         """Run all steps."""
@@ -173,12 +188,14 @@ class _Move:
             )
         if self.report.passed:
             self.report.master_key = self._copy_master_key()
-            adopted = self.target.identity
-            await self.etcd.run(record_log, self.etcd, adopted)
-            moved = Moved(adopted.topic_id, self.command)
-            self.data.mark_moved(moved)
-            await self.platform.complete(self.heads, adopted.topic_id, self.target.identity.partitions)
-            self.data.mark_moved(replace(moved, complete=True))
+            target_identity = self.target.identity
+            await self.etcd.run(record_log, self.etcd, target_identity)
+            marker = Moved(target_identity.topic_id, self.command)
+            self.data.mark_moved(marker)
+            await self.platform.complete(
+                self.heads, target_identity.topic_id, self.target.identity.partitions
+            )
+            self.data.mark_moved(replace(marker, complete=True))
         return self.report
 
     @property
@@ -205,11 +222,11 @@ class _Move:
 
     async def _moved_before(self) -> bool:
         """Whether an earlier run completed the move. Raises `Mismatch` if another cluster has the data."""
-        if (moved := self.data.moved) is None:
+        if (marker := self.data.moved) is None:
             return False
         target_log_ids = await self.platform.logs()
-        if target_log_ids == [moved.log]:
-            self.data.mark_moved(replace(moved, complete=True))
+        if target_log_ids == [marker.log]:
+            self.data.mark_moved(replace(marker, complete=True))
             self.report.before = True
         elif target_log_ids != [MOVING + self._identity]:
             self.data.refuse_moved()
@@ -247,17 +264,17 @@ class _Move:
 
     async def _copy_log(self) -> None:
         """Append the missing records, then read all of them back."""
-        ends, _ = await self.copy.ends()
+        copied_ends, _ = await self.copy.ends()
         bounds = [await self.log.bounds(partition) for partition in range(self.log.identity.partitions)]
         total = sum(end for _, end in bounds)
         await self.copy.begin()
         done = 0
         for partition, (_, end) in enumerate(bounds):
-            offset = ends.get(partition, 0)
+            offset = copied_ends.get(partition, 0)
             if offset > end:
                 raise Mismatch(f"partition {partition} of the cluster's log is longer than the source's")
             while offset < end:
-                page = await self.log.read(partition, offset, limits.READ_BATCH_MAX, 0)
+                page = await self.log.read(partition, offset, limits.READ_BATCH_MAX, wait_s=0)
                 await self.copy.append(partition, page)
                 offset += len(page)
                 self.step("Copying the log", done + offset, total)
@@ -268,10 +285,11 @@ class _Move:
             await self._compare_log(partition, end, done, total)
             done += end
         self.report.partitions, self.report.records = len(bounds), total
-        decided = {head.partition: head.next_offset for head in self.heads}
-        base = self._first_offset
+        next_offsets = {head.partition: head.next_offset for head in self.heads}
+        start_offset = self._first_offset
         self.report.undecided = sum(
-            end - max(0, decided.get(partition, base) - base) for partition, (_, end) in enumerate(bounds)
+            end - max(0, next_offsets.get(partition, start_offset) - start_offset)
+            for partition, (_, end) in enumerate(bounds)
         )
 
     @property
@@ -288,7 +306,9 @@ class _Move:
                 partition, offset, limits.READ_BATCH_MAX, limits.READ_WAIT_S
             )
             source_records = (
-                await self.log.read(partition, offset, len(target_records), 0) if target_records else []
+                await self.log.read(partition, offset, len(target_records), wait_s=0)
+                if target_records
+                else []
             )
             for original, copied in zip(source_records, target_records, strict=False):
                 if original != copied:

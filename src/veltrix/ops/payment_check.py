@@ -72,28 +72,30 @@ async def check_payments(
             UnaccountedStore(stores.documents, stores.queries, stores.signer, entropy),
             providers,
         )
-        view = await stores.queries.event(query["event"]) if "event" in query else None
-        if "event" in query and view is None:
+        event_view = await stores.queries.event(query["event"]) if "event" in query else None
+        if "event" in query and event_view is None:
             raise Problem("unknown_event")
-        compared, items = 0, await open_items(stores)
+        compared_count, items = 0, await open_items(stores)
         # `due` is used here to list the accounts of all organizers.
         for record in await accounts.records.due(clock.now_ms(), limits.ORGANIZERS_CHECKED_MAX):
             organizer, account = record.document.organizer, record.value
-            if account.provider not in providers or (view and view.event.organizer != organizer):
+            if account.provider not in providers or (event_view and event_view.event.organizer != organizer):
                 continue
             scope = await reconciliation.scope(organizer, query)
             try:
                 async for differences, count in reconciliation.differences(scope, account, "en"):
-                    compared += count
+                    compared_count += count
                     for difference in differences:
                         on_difference(difference)
             except Problem as problem:
-                names = " or ".join(name.capitalize() for name in (account.provider, *account.former))
-                message = f"{names} cannot be read: {problem.__cause__}"
+                provider_names = " or ".join(
+                    name.capitalize() for name in (account.provider, *account.former)
+                )
+                message = f"{provider_names} cannot be read: {problem.__cause__}"
                 items.append(
                     OpenItem("not_compared", organizer, message, "veltrix doctor checks the account")
                 )
-        return compared, items
+        return compared_count, items
 
 
 @asynccontextmanager
@@ -109,12 +111,12 @@ async def read_only_stores(config: Config) -> AsyncIterator[ReadOnlyStores]:
             from veltrix.adapters.postgres import PostgresLedger, PostgresVault
             from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
-            login = config, "veltrix-payments", REGISTRATION_ROLE, stack
-            queries = PostgresLedger(await open_postgres(*login))
-            vault = PostgresVault(await open_postgres(*login, vault=True))
+            connection_args = config, "veltrix-payments", REGISTRATION_ROLE, stack
+            queries = PostgresLedger(await open_postgres(*connection_args))
+            vault = PostgresVault(await open_postgres(*connection_args, vault=True))
         else:
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
-            vault = keys = await sqlite.SqliteVault.open(directory / "vault.db")
-            stack.push_async_callback(keys.close)
+            vault = sqlite_vault = await sqlite.SqliteVault.open(directory / "vault.db")
+            stack.push_async_callback(sqlite_vault.close)
         yield ReadOnlyStores(store, queries, vault, links_signer(config))

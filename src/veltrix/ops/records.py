@@ -75,7 +75,7 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
         raise Rejected(f"record {offset} {problem}: partition {partition} is at record {head.next_offset}")
     if (await log.bounds(partition))[1] <= offset:
         raise Rejected(f"partition {partition} has decided everything: there is no record {offset} yet")
-    records = await log.read(partition, offset, 1, limits.READ_WAIT_S)
+    records = await log.read(partition, offset, max_records=1, wait_s=limits.READ_WAIT_S)
     if not records:
         raise Unavailable(f"record {offset} of partition {partition} cannot be read now")
     entries = read_entries(records)
@@ -112,7 +112,7 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
     """Open the log read-only, and the ledger read-only unless `write` is true."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()  # fails unless the cluster's client libraries are installed
+            require_extra()
             from veltrix.adapters.postgres import PostgresLedger
             from veltrix.app.engines import (
                 ROLES,

@@ -45,7 +45,7 @@ async def opened_bounce_handler(config: Config) -> AsyncIterator[BounceHandler]:
 
 async def _open_ledger_and_vault(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault]:
     if config.clustered:
-        require_extra()  # fails unless the cluster's client libraries are installed
+        require_extra()
         from veltrix.adapters.postgres import PostgresLedger, PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 

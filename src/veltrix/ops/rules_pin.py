@@ -39,20 +39,20 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
     """Warn if `oldest`, the lowest rules version of any partition, is not the newest version."""
     if oldest >= NEWEST_RULES:
         return ok(_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
-    missing = [fix.summary for fix in Fix if fix.since > oldest]
+    missing_fixes = [fix.summary for fix in Fix if fix.since > oldest]
     if oldest < Since.JOURNAL:
-        missing.insert(0, _JOURNAL_SUMMARY)
-    held_back = f"holds back rules {NEWEST_RULES}: {'; '.join(missing)}"
+        missing_fixes.insert(0, _JOURNAL_SUMMARY)
+    consequence = f"holds back rules {NEWEST_RULES}: {'; '.join(missing_fixes)}"
     if pinned >= NEWEST_RULES:
         return warning(
             _NAME,
-            f"a partition still decides by rules {oldest}, which {held_back}",
+            f"a partition still decides by rules {oldest}, which {consequence}",
             f"update and start every process, and check that none has {_SETTING} in its own configuration",
         )
     unpin_command = f"run: veltrix cluster settings set {_SETTING}={NEWEST_RULES}"
     return warning(
         _NAME,
-        f"{_SETTING} is pinned at {pinned}, which {held_back}",
+        f"{_SETTING} is pinned at {pinned}, which {consequence}",
         "once you no longer need to go back to an older release, "
         + (unpin_command if clustered else "remove the setting and restart Veltrix"),
     )
@@ -68,5 +68,5 @@ async def pinned_version(config: Config) -> int:
     async with AsyncExitStack() as stack:
         settings = EtcdClusterSettings(await open_etcd(config, stack))
         stack.push_async_callback(settings.close)
-        in_force, _ = apply_valid(config, (await settings.get()).values)
-    return in_force.processing.rules_version
+        effective_config, _ = apply_valid(config, (await settings.get()).values)
+    return effective_config.processing.rules_version

@@ -36,22 +36,22 @@ if TYPE_CHECKING:
     from veltrix.ports.queries import Queries
 
 
-async def audit(config: Config, step: Step) -> AuditReport:
+async def audit(config: Config, progress: Step) -> AuditReport:
     """Audit the ledger, the draws, the journal and the vault of the data directory or the cluster."""
     from veltrix.adapters.drand.signatures import is_valid_signature
     from veltrix.domain.draws.protocol import QUICKNET
-    from veltrix.ops.audit import audit as run_audit  # needs a ledger in memory, and other commands do not
+    from veltrix.ops.audit import audit as run_audit  # imported lazily: it loads the in-memory ledger
     from veltrix.ops.draw_audit import DrawAudit
 
     draws = DrawAudit(partial(is_valid_signature, config.draws.test_beacon_key or QUICKNET.public_key))
     queries: Queries
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()  # fails unless the cluster's client libraries are installed
+            require_extra()
             from veltrix.app.engines import open_for_audit
 
             log, postgres = await open_for_audit(config, stack)
-            report, queries = await run_audit(log, postgres, step, draws.read), postgres
+            report, queries = await run_audit(log, postgres, progress, draws.read), postgres
         else:
             DataDirectory.of(config).refuse_half_copied()
             directory = config.data.directory
@@ -59,11 +59,11 @@ async def audit(config: Config, step: Step) -> AuditReport:
             stack.push_async_callback(sqlite_log.close)
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
-            report = await run_audit(renumbered(log), ledger, step, draws.read)
+            report = await run_audit(renumbered(log), ledger, progress, draws.read)
         report.add_draws(draws)
         if report.passed:
-            report.add_journal(await audit_journal(config, queries, log.identity.partitions, step))
-            step("Decrypting", 0, 1)
+            report.add_journal(await audit_journal(config, queries, log.identity.partitions, progress))
+            progress("Decrypting", 0, 1)
             report.add_vault(await _audit_vault(config))
         return report
 
@@ -82,7 +82,7 @@ async def _audit_vault(config: Config) -> VaultReport:
         return VaultReport(skipped=str(error))
 
 
-async def audit_journal(config: Config, queries: Queries, partitions: int, step: Step) -> JournalReport:
+async def audit_journal(config: Config, queries: Queries, partitions: int, progress: Step) -> JournalReport:
     """Audit the journal. Skipped without the master key, which decrypts the records of legacy rebookings."""
     from veltrix.adapters.system import SystemClock, SystemEntropy
     from veltrix.journal.rebookings_legacy import LegacyRebookings
@@ -99,7 +99,7 @@ async def audit_journal(config: Config, queries: Queries, partitions: int, step:
         store, documents = await _journal_and_documents(config, stack)
         rebookings = LegacyRebookings(documents, signer, SystemEntropy())
         return await JournalAudit(queries, partitions, store, documents, rebookings).run(
-            SystemClock().now_ms(), partial(step, "Balancing")
+            SystemClock().now_ms(), partial(progress, "Balancing")
         )
 
 
@@ -130,7 +130,7 @@ async def opened_trace_stores(config: Config) -> AsyncIterator[tuple[Log, Querie
     """The log, ledger and deliveries for `veltrix trace`, and the signer that reads links and tokens."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()  # fails unless the cluster's client libraries are installed
+            require_extra()
             from veltrix.adapters.postgres import PostgresNotices
             from veltrix.app.engines import AUDIT_ROLE, open_for_audit, open_postgres, shared_signer
 
@@ -154,7 +154,7 @@ async def api_keys(config: Config) -> AsyncIterator[Access]:
     """Open the store of API keys."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()  # fails unless the cluster's client libraries are installed
+            require_extra()
             from veltrix.app.engines import opened_api_keys
 
             yield await opened_api_keys(config, stack)
@@ -170,7 +170,7 @@ async def members(config: Config) -> AsyncIterator[Members]:
     """Open the store of organizers' team members."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()  # fails unless the cluster's client libraries are installed
+            require_extra()
             from veltrix.app.engines import opened_members
 
             yield await opened_members(config, stack)
@@ -186,7 +186,7 @@ async def documents(config: Config) -> AsyncIterator[Documents]:
     """Open the document store, which holds records outside the ledger, such as jobs and notes."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()  # fails unless the cluster's client libraries are installed
+            require_extra()
             from veltrix.app.engines import opened_documents
 
             yield await opened_documents(config, stack)

@@ -75,7 +75,7 @@ class VaultReport:
 
 
 class _Payload(NamedTuple):
-    """One encrypted payload (`box`) of a registration."""
+    """One encrypted payload of a registration."""
 
     organizer: str
     registration: Registration
@@ -95,8 +95,8 @@ class _Payload(NamedTuple):
         return decrypt_content(self.box, self.registration.event, keys.get(self.box.key_id))
 
     def is_retained_invoice(self, today: str, years: int) -> bool:
-        last_days = (self.registration.kept_until(invoice, years) for invoice in self.invoices)
-        return self.person is None and all(today <= day for day in last_days)
+        retention_ends = (self.registration.kept_until(invoice, years) for invoice in self.invoices)
+        return self.person is None and all(today <= day for day in retention_ends)
 
     def as_loss(self) -> Loss:
         registration, invoices = self.registration, self.invoices
@@ -126,7 +126,13 @@ class _RecordPart(NamedTuple):
     def as_loss(self) -> Loss:
         document = self.document
         return Loss(
-            document.organizer, document.event, "", "", "person", [], f"{document.kind} {document.id}"
+            document.organizer,
+            document.event,
+            registration="",
+            order="",
+            owner="person",
+            invoices=[],
+            record=f"{document.kind} {document.id}",
         )
 
 
@@ -154,7 +160,7 @@ class VaultAudit:
         report, events = VaultReport(), await self.events()
         hash_keys = await self.vault.existing([event.hash_key for event in events])
         report.losses = [
-            Loss(event.organizer, event.id, "", "", "event", [])
+            Loss(event.organizer, event.id, registration="", order="", owner="event", invoices=[])
             for event in events
             if event.hash_key not in hash_keys
         ]
@@ -177,13 +183,13 @@ class VaultAudit:
         events = await self.events()
         unreadable = await self._find_unreadable(self._payloads(events), VaultReport())
         erased_keys = await self._erased_keys(events, unreadable)
-        wanted = [
+        lost_invoices = [
             payload
             for payload in unreadable
             if payload.is_retained_invoice(today, invoice_years) and payload.box.key_id not in erased_keys
         ]
-        keys = await backup.keys([payload.box.key_id for payload in wanted])
-        valid_ids = (payload.box.key_id for payload in wanted if _is_readable(payload, keys))
+        keys = await backup.keys([payload.box.key_id for payload in lost_invoices])
+        valid_ids = (payload.box.key_id for payload in lost_invoices if _is_readable(payload, keys))
         return {key_id: keys[key_id] for key_id in valid_ids}
 
     async def _find_unreadable(self, pages: AsyncIterator[list[_Item]], report: VaultReport) -> list[_Item]:
@@ -219,15 +225,15 @@ class VaultAudit:
         """
         if self.signer is None:
             raise DecryptionError("the master key is missing, unreadable or wrong")
-        kinds = bank_records(self.documents, self.queries, self.vault, self.signer, SystemEntropy())
-        kinds.append(NoteStore(self.documents, self.vault, self.signer, SystemEntropy()).personal)
+        record_types = bank_records(self.documents, self.queries, self.vault, self.signer, SystemEntropy())
+        record_types.append(NoteStore(self.documents, self.vault, self.signer, SystemEntropy()).personal)
         for organizer in await self.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
-            for kind in kinds:
-                async for page in kind.store.pages(organizer):
+            for record_type in record_types:
+                async for page in record_type.store.pages(organizer):
                     yield [
                         _RecordPart(record.document, ciphertext)
                         for record in page
-                        for ciphertext in kind.ciphertexts(record)
+                        for ciphertext in record_type.ciphertexts(record)
                     ]
 
     async def _erased_keys(self, events: Sequence[Event], unreadable: Sequence[_Payload]) -> set[str]:
@@ -236,13 +242,13 @@ class VaultAudit:
         Call this after reading the vault, so that a concurrent erasure is not mistaken for a loss. An erasure
         also covers a change to the person's data that was decided just after it.
         """
-        erased_keys, erased_at = set[str](), dict[tuple[str, str | None], int]()
+        erased_keys, erasure_offsets = set[str](), dict[tuple[str, str | None], int]()
         partitions = {partition_of(event.id) for event in events}
         async for offset, event_id, person in all_erasures(self.ledger, partitions):
             erased_keys.update(await self.ledger.keys_of(event_id, person, offset))
-            erased_at[event_id, person] = offset
+            erasure_offsets[event_id, person] = offset
         return erased_keys | {
-            box.key_id
-            for _, registration, box, person in unreadable
-            if erased_at.get((registration.event, person), -1) > registered_offset(registration)
+            encrypted.key_id
+            for _, registration, encrypted, person in unreadable
+            if erasure_offsets.get((registration.event, person), -1) > registered_offset(registration)
         }

@@ -52,7 +52,10 @@ async def recover_invoice_keys(config: Config, source: Path | str) -> int:
 
 
 async def replace_hash_keys(config: Config) -> None:
-    """Generate a new hash key for each event that lost its key. Without one, it cannot even be cancelled."""
+    """Generate a new key for hashing e-mail addresses for each event that lost its key.
+
+    An event without this key cannot even be cancelled.
+    """
     async with AsyncExitStack() as stack:
         vault = await _open_vault(config, stack, write=True)
         events = await (await _open_audit(config, stack, vault)).events()
@@ -63,7 +66,7 @@ async def replace_hash_keys(config: Config) -> None:
 
 async def _open_audit(config: Config, stack: AsyncExitStack, vault: Vault) -> VaultAudit:
     ledger: SqliteLedger | PostgresLedger
-    documents: Documents = MemoryDocuments()  # early releases have no file for them
+    documents: Documents = MemoryDocuments()  # stays empty if the data directory has no documents.db
     if config.clustered:
         from veltrix.adapters import postgres
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
@@ -87,7 +90,7 @@ async def _open_vault(
     config: Config, stack: AsyncExitStack, *, write: bool = False
 ) -> SqliteVault | PostgresVault:
     if config.clustered:
-        require_extra()  # fails unless the cluster's client libraries are installed
+        require_extra()
         from veltrix.adapters.postgres import PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 

@@ -133,7 +133,7 @@ def audit_entry_out(record: Record[AuditLogRecord]) -> AuditEntry:
 
 
 def _matches(entry: AuditLogRecord, query: dict[str, str]) -> bool:
-    by, operations = query.get("by", ""), query.get("operation", "")
-    return (not by or entry.by == by or fold_name(by) in fold_name(entry.name)) and (
+    actor, operations = query.get("by", ""), query.get("operation", "")
+    return (not actor or entry.by == actor or fold_name(actor) in fold_name(entry.name)) and (
         not operations or entry.operation in operations.split(",")
     )

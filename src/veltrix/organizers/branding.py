@@ -123,7 +123,7 @@ class BrandingOperations:
         returns="The branding",
     )
     async def read(self, request: HttpRequest) -> BrandingOut:
-        return await self._response(request, "")
+        return await self._response(request, event="")
 
     @Operation(
         "PUT",
@@ -137,7 +137,7 @@ class BrandingOperations:
         returns="The branding",
     )
     async def save(self, request: HttpRequest, body: BrandingIn) -> BrandingOut:
-        return await self._save(request, "", body)
+        return await self._save(request, event="", body=body)
 
     @Operation(
         "GET",

@@ -72,7 +72,7 @@ def decode_image(content: bytes, max_size: tuple[int, int]) -> Image.Image:
 
 
 def _decode(content: bytes, draft_pixels: int) -> _Decoded:
-    Image.MAX_IMAGE_PIXELS = None  # Pillow's own limit is below the photos of phones
+    Image.MAX_IMAGE_PIXELS = None  # phone photos can exceed Pillow's limit; `_check_size` applies ours
     image = Image.open(BytesIO(content), formats=_FORMATS)
     _check_size(image.size, costly=image.format in _COSTLY_FORMATS)
     if image.format == "TIFF" and ExifTags.Base.DNGVersion in image.getexif():
@@ -92,7 +92,7 @@ def _decode(content: bytes, draft_pixels: int) -> _Decoded:
 
 def _decode_heic(content: bytes) -> _Decoded:
     """Decode HEIC with libheif, which rotates it upright. The Pillow plugin would copy all pixels."""
-    import pi_heif.heif  # only this process needs it
+    import pi_heif.heif  # imported lazily: only the decoding process needs it
 
     pi_heif.options.DECODE_THREADS = 1  # each one reserves memory
     photo: Any = pi_heif.heif.open_heif(content, remove_stride=False)
@@ -105,7 +105,7 @@ def _decode_heic(content: bytes) -> _Decoded:
             photo.mode, (photo.size[0], bottom - top), strip, "raw", photo.mode, photo.stride
         )
 
-    return _Decoded(photo.size, rows, photo.info.get("icc_profile"), 1)
+    return _Decoded(photo.size, rows, photo.info.get("icc_profile"), orientation=1)
 
 
 def _check_size(size: tuple[int, int], *, costly: bool) -> None:
@@ -119,10 +119,10 @@ def _downscale(decoded: _Decoded, max_size: tuple[int, ...]) -> Image.Image:
     width, height = decoded.size
     scale = max(1.0, width / max_size[0], height / max_size[1])
     factor = max(1, int(scale / 2))
-    step = factor * max(1, _STRIP_PIXELS // (width * factor))
+    strip_height = factor * max(1, _STRIP_PIXELS // (width * factor))
     reduced = Image.new(_to_8_bits(decoded.rows(0, 1)).mode, (-(-width // factor), -(-height // factor)))
-    for top in range(0, height, step):
-        strip = _to_8_bits(decoded.rows(top, min(top + step, height)))
+    for top in range(0, height, strip_height):
+        strip = _to_8_bits(decoded.rows(top, min(top + strip_height, height)))
         reduced.paste(strip.reduce(factor), (0, top // factor))
     size = max(1, round(width / scale)), max(1, round(height / scale))
     return reduced.resize(size, Image.Resampling.LANCZOS)
@@ -130,7 +130,7 @@ def _downscale(decoded: _Decoded, max_size: tuple[int, ...]) -> Image.Image:
 
 def _to_8_bits(strip: Image.Image) -> Image.Image:
     """The pixels in a mode that can be scaled, still in their own colour space."""
-    if strip.mode.startswith("I"):  # a plain conversion makes all but the darkest greys white
+    if strip.mode.startswith("I"):  # scale 16 bits to 8 (65535 / 255 = 257); `convert` would clip
         return strip.convert("I").point(lambda value: value / 257).convert("L")
     if strip.mode == "F":
         return strip.point(lambda value: value * 255).convert("L")

@@ -177,12 +177,12 @@ class ImageOperations:
             code = "no_image" if error.limit is Limit.CRASHED else "costly_image"
             raise invalid_body(FieldFault("", code, {"width": _WIDTHS[use]})) from None
         with output:
-            head = output.readline().decode("ascii").split()
+            header_fields = output.readline().decode("ascii").split()
             # The first line is "format width height", or an error code with an optional limit.
-            if len(head) < 3:
-                params = {"width": _WIDTHS[use], "most": "".join(head[1:])}
-                raise invalid_body(FieldFault("", head[0], params))
-            kind, width, height = head
+            if len(header_fields) < 3:
+                params = {"width": _WIDTHS[use], "most": "".join(header_fields[1:])}
+                raise invalid_body(FieldFault("", header_fields[0], params))
+            kind, width, height = header_fields
             return kind, int(width), int(height), output.read()
 
     async def _evict_unused(self, organizer: str, new_name: str) -> None:

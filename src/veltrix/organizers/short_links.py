@@ -67,7 +67,7 @@ class ShortLinkOperations:
         if not target.event:
             raise Problem("unknown_event")
         event = (await self._event_cache.find(target.event)).event
-        # In a series, the readable address decides between one date and all dates.
+        # For a series, use the slug URL, whose page decides whether to show one date or all dates.
         path = f"/e/{event.organizer}/{event.spec.slug}" if event.spec.series else f"/e/{event.id}"
         headers = [(b"location", path.encode()), (b"cache-control", b"public, max-age=60")]
         return HttpResponse(302, b"", headers, private=False)

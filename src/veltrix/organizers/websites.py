@@ -99,7 +99,7 @@ def origin_of(address: str) -> str:
         parts = urlsplit(url if "://" in url else f"https://{url}")
         host, port = parts.hostname or "", parts.port
         ascii_host = f"[{host}]" if ":" in host else host.encode("idna").decode("ascii")
-    except ValueError:  # UnicodeError is one
+    except ValueError:  # includes UnicodeError
         return ""
     if parts.scheme not in ("http", "https") or not _HOST.fullmatch(ascii_host) or parts.username is not None:
         return ""

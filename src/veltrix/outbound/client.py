@@ -45,13 +45,13 @@ class Target(NamedTuple):
 class HttpClient:
     """An HTTP client with a limited connection pool per host. It does not follow redirects.
 
-    `allowed` restricts the addresses, and is None for URLs that the operator has configured. `body_max_bytes`
-    and the read timeout `silence_s` are passed to `Exchange`; `silence_s` also overrides the connect timeout.
+    `address_policy` is None for URLs that the operator has configured. `body_max_bytes` and `read_timeout_s`
+    are passed to `HttpConnection`; `read_timeout_s` also overrides the connect timeout.
     """
 
     def __init__(
         self,
-        allowed: AddressPolicy | None,
+        address_policy: AddressPolicy | None,
         route: Route = DIRECT,
         *,
         names: HostResolver | None = None,
@@ -61,7 +61,7 @@ class HttpClient:
         body_max_bytes: int | None = None,
     ) -> None:
         self._body_max_bytes = body_max_bytes
-        self._allowed = allowed
+        self._allowed = address_policy
         self._route = route
         self._names = names
         self._tls_context = tls_context
@@ -87,10 +87,10 @@ class HttpClient:
         request = b"%s %s%s\r\n%s" % (method.encode(), target.head, lines.encode(), body)
         slot = await self._acquire_slot(target.host, target.port)
         try:
-            exchange = self._take_from_pool(target) or await self._open_connection(target, deadline_s)
-            response = await exchange.send(request, deadline_s - asyncio.get_running_loop().time())
-            if exchange.reusable:
-                self._return_to_pool(target, exchange)
+            connection = self._take_from_pool(target) or await self._open_connection(target, deadline_s)
+            response = await connection.send(request, deadline_s - asyncio.get_running_loop().time())
+            if connection.reusable:
+                self._return_to_pool(target, connection)
             return response
         finally:
             slot.release()
@@ -101,8 +101,8 @@ class HttpClient:
             self._sweep_timer.cancel()
             self._sweep_timer = None
         for idle in self._idle.values():
-            for exchange in idle:
-                exchange.close()
+            for connection in idle:
+                connection.close()
         self._idle.clear()
         if self._names is not None:
             await self._names.close()
@@ -126,33 +126,33 @@ class HttpClient:
     def _take_from_pool(self, target: Target) -> Exchange | None:
         """Take the most recently used idle connection, if there is one."""
         idle = self._idle.get((target.secure, target.host, target.port))
-        oldest_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
+        idle_cutoff_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
         while idle:
-            exchange = idle.pop()
-            if exchange.reusable and exchange.idle_since_s > oldest_s:
-                return exchange
-            exchange.close()
+            connection = idle.pop()
+            if connection.reusable and connection.idle_since_s > idle_cutoff_s:
+                return connection
+            connection.close()
         return None
 
-    def _return_to_pool(self, target: Target, exchange: Exchange) -> None:
+    def _return_to_pool(self, target: Target, connection: Exchange) -> None:
         loop = asyncio.get_running_loop()
-        exchange.idle_since_s = loop.time()
-        self._idle.setdefault((target.secure, target.host, target.port), []).append(exchange)
+        connection.idle_since_s = loop.time()
+        self._idle.setdefault((target.secure, target.host, target.port), []).append(connection)
         if self._sweep_timer is None:
             self._sweep_timer = loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep)
 
     def _sweep(self) -> None:
         """Close connections that were idle too long, and schedule the next sweep if any are left."""
         loop = asyncio.get_running_loop()
-        oldest_s = loop.time() - limits.OUTBOUND_CONNECTION_IDLE_S
+        idle_cutoff_s = loop.time() - limits.OUTBOUND_CONNECTION_IDLE_S
         for key, idle in list(self._idle.items()):
             stale = [
                 connection
                 for connection in idle
-                if connection.idle_since_s <= oldest_s or not connection.reusable
+                if connection.idle_since_s <= idle_cutoff_s or not connection.reusable
             ]
-            for exchange in stale:
-                exchange.close()
+            for stale_connection in stale:
+                stale_connection.close()
             idle[:] = [connection for connection in idle if connection not in stale]
             if not idle:
                 del self._idle[key]
@@ -162,9 +162,9 @@ class HttpClient:
 
     async def _open_connection(self, target: Target, deadline_s: float) -> Exchange:
         """Open a connection to an allowed address. Raises `NotSent`."""
-        latest_s = asyncio.get_running_loop().time() + self._connect_s
+        connect_deadline_s = asyncio.get_running_loop().time() + self._connect_s
         try:
-            async with asyncio.timeout_at(min(latest_s, deadline_s)):
+            async with asyncio.timeout_at(min(connect_deadline_s, deadline_s)):
                 return await self._connect(target)
         except TimeoutError:
             raise NotSent("no connection in time") from None
@@ -198,9 +198,9 @@ class HttpClient:
         """
         hosts = [target.host]
         if guard is not None:
-            hosts = [info[4][0] for info in await self._addresses(target.host, target.port, guard)]
+            hosts = [sockaddr[0] for *_, sockaddr in await self._addresses(target.host, target.port, guard)]
         while True:
-            connection = await self._socket(proxy.raw_host or "", proxy.port or 0, None)
+            connection = await self._socket(proxy.raw_host or "", proxy.port or 0, guard=None)
             try:
                 await open_tunnel(connection, proxy, hosts.pop(0), target.port)
             except BaseException as error:
@@ -213,21 +213,21 @@ class HttpClient:
     async def _connect(self, target: Target) -> Exchange:
         guard = None if self._allowed is None else Guard(self._allowed, listed_only=not target.secure)
         if target.secure and (proxy := self._route.proxy_for(target.host)):
-            connected = await self._tunnel(proxy, target, guard)
+            sock = await self._tunnel(proxy, target, guard)
         else:
-            connected = await self._socket(target.host, target.port, guard)
+            sock = await self._socket(target.host, target.port, guard)
         try:
-            _, exchange = await asyncio.get_running_loop().create_connection(
+            _, connection = await asyncio.get_running_loop().create_connection(
                 lambda: Exchange(self._body_max_bytes, self._silence_s),
-                sock=connected,
+                sock=sock,
                 ssl=self._tls() if target.secure else None,
                 server_hostname=target.host.rstrip(".") if target.secure else None,
             )
         except BaseException:
             with suppress(OSError):
-                connected.close()
+                sock.close()
             raise
-        return exchange
+        return connection
 
     def _tls(self) -> ssl.SSLContext:
         if self._tls_context is None:

@@ -28,7 +28,7 @@ class ClientResponse:
 
 
 class Exchange(asyncio.Protocol):
-    """An HTTP connection. `silence_s` is the read timeout.
+    """An HTTP client connection.
 
     With `body_max_bytes`, a response is valid only with its whole body. Otherwise the status is enough, and
     only an excerpt of the body is read.
@@ -165,9 +165,9 @@ class Exchange(asyncio.Protocol):
 
     def on_body(self, body: bytes) -> None:
         """Keep the beginning of the body. If there is more, the connection is closed."""
-        free = self._body_max_bytes - len(self._body)
-        self._body += body[:free]
-        if len(body) > free:
+        remaining_bytes = self._body_max_bytes - len(self._body)
+        self._body += body[:remaining_bytes]
+        if len(body) > remaining_bytes:
             self._stop_reading("no answer: its body is too long")
 
     def on_message_complete(self) -> None:

@@ -40,8 +40,8 @@ class Guard:
     Connections without TLS set `listed_only`, which allows only the networks that the operator has listed.
     """
 
-    def __init__(self, allowed: AddressPolicy, *, listed_only: bool = False) -> None:
-        self._allowed = allowed
+    def __init__(self, policy: AddressPolicy, *, listed_only: bool = False) -> None:
+        self._allowed = policy
         self._listed_only = listed_only
 
     def select(self, infos: list[AddrInfo]) -> list[AddrInfo]:

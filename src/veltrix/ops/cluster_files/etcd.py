@@ -59,16 +59,16 @@ def flags(
         "log-level": "warn",
     }
     if tls:
-        for side in ("", "peer-"):
+        for prefix in ("", "peer-"):
             settings |= {
-                f"{side}cert-file": tls.identity,
-                f"{side}key-file": tls.identity,
-                f"{side}trusted-ca-file": tls.authority,
-                f"{side}client-cert-auth": "true",
+                f"{prefix}cert-file": tls.identity,
+                f"{prefix}key-file": tls.identity,
+                f"{prefix}trusted-ca-file": tls.authority,
+                f"{prefix}client-cert-auth": "true",
             }
         settings["peer-cert-allowed-cn"] = Kind.ETCD
-        # A default token names a Raft index, for which etcd waits. After etcd was replaced, Patroni's old
-        # token would block each of its requests.
+        # Use JWTs, because etcd's default auth token contains a Raft index that the server waits for. A
+        # replaced etcd has not reached that index, so Patroni's requests with an existing token would hang.
         settings["auth-token"] = (
             f"jwt,sign-method=HS256,priv-key={Path(tls.identity).with_name(TOKEN_KEY_FILE)}"
         )

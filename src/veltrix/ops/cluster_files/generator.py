@@ -106,10 +106,10 @@ class Generator:
             node.ports.get("rest", 0),
         )
 
-    def patroni_files(self, node: Node, programs: Path, overrides: Settings) -> Files:
+    def patroni_files(self, node: Node, bin_directory: Path, overrides: Settings) -> Files:
         endpoints = self.topology.endpoints(Kind.ETCD)
         settings = postgres.patroni_settings(
-            self.postgres_node(node), programs, endpoints, self.listen or node.address
+            self.postgres_node(node), bin_directory, endpoints, self.listen or node.address
         )
         if self.credentials and (tls := self.tls(node)):
             settings = merged(settings, postgres.security(tls, self.credentials))

@@ -121,8 +121,12 @@ def _system_folders(
     yield _Folder(Path("/etc"), rendered("etc"), mode=0o644)
     yield _Folder(Path("/etc"), rendered("backup"), "postgres")
     yield _Folder(Path("/usr/local/sbin"), rendered("sbin"), mode=0o755)
-    public = inputs.public_certificate or credentials.issue("public", [url.hostname])[IDENTITY_FILE]
-    yield _Folder(_CONFIG / "haproxy", credentials.issue("haproxy", [host]) | {PUBLIC_CERTIFICATE: public})
+    public_certificate = (
+        inputs.public_certificate or credentials.issue("public", [url.hostname])[IDENTITY_FILE]
+    )
+    yield _Folder(
+        _CONFIG / "haproxy", credentials.issue("haproxy", [host]) | {PUBLIC_CERTIFICATE: public_certificate}
+    )
 
 
 def _pack_archive(folders: Iterable[_Folder]) -> bytes:

@@ -32,7 +32,7 @@ class PostgresNode:
     host: str
     port: int
     directory: Path
-    rest_port: int = 0  # Patroni's
+    rest_port: int = 0  # the port of Patroni's REST API
 
     @property
     def address(self) -> str:
@@ -60,14 +60,16 @@ def parameters() -> dict[str, str]:
     }
 
 
-def patroni_settings(node: PostgresNode, programs: Path, etcd: Sequence[str], listen: str) -> dict[str, Any]:
+def patroni_settings(
+    node: PostgresNode, bin_directory: Path, etcd_endpoints: Sequence[str], listen: str
+) -> dict[str, Any]:
     """Return the configuration of a node's Patroni agent."""
-    rest = f"{node.host}:{node.rest_port}"
+    rest_address = f"{node.host}:{node.rest_port}"
     return {
         "scope": SCOPE,
         "name": node.name,
-        "restapi": {"listen": f"{listen}:{node.rest_port}", "connect_address": rest},
-        "etcd3": {"hosts": list(etcd)},
+        "restapi": {"listen": f"{listen}:{node.rest_port}", "connect_address": rest_address},
+        "etcd3": {"hosts": list(etcd_endpoints)},
         "log": {"level": "INFO"},
         "bootstrap": {
             "dcs": shared_settings(),
@@ -77,7 +79,7 @@ def patroni_settings(node: PostgresNode, programs: Path, etcd: Sequence[str], li
             "listen": f"{listen}:{node.port}",
             "connect_address": node.address,
             "data_dir": str(node.data),
-            "bin_dir": str(programs),
+            "bin_dir": str(bin_directory),
             "pgpass": str(node.directory / "pgpass"),
             "authentication": {
                 "superuser": {"username": SUPERUSER, "password": SUPERUSER},

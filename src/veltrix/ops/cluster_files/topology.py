@@ -47,7 +47,7 @@ class Node:
     name: str
     kind: Kind
     number: int
-    host: str  # empty where all share the machine's loopback
+    host: str  # empty if all nodes run on one machine's loopback interface
     address: str
     ports: Mapping[str, int]
 

@@ -26,16 +26,16 @@ TIMEOUT_S: Final = 4.0
 _SEVERITY: Final = {level: place for place, level in enumerate(Level)}
 
 
-async def examine(loaded: Loaded, *, processes: int | None = None) -> Verdict:
+async def examine(loaded_config: Loaded, *, processes: int | None = None) -> Verdict:
     """Check a configuration, its files and its engines.
 
     `processes` is the planned number of Veltrix processes (default: those that are connected).
     """
-    config = loaded.config
+    config = loaded_config.config
     findings = [
         *judge_configuration(config),
         *judge_open_files(config, _open_file_limit(config)),
-        *judge_files(loaded),
+        *judge_files(loaded_config),
         *judge_disks(config),
         *judge_backups(config),
         *await _check_mail_server(config),
@@ -120,16 +120,16 @@ async def _check_postgres(config: Config, processes: int | None) -> list[Finding
     from veltrix.app.engines import AUDIT_ROLE, REGISTRATION_ROLE, postgres_settings
     from veltrix.ops.preflight.postgres import judge_pools, judge_postgres
 
-    platform, vault = await asyncio.gather(
+    ledger_servers, vault_servers = await asyncio.gather(
         inspect_servers(postgres_settings(config, "veltrix-check", AUDIT_ROLE), TIMEOUT_S),
         inspect_servers(postgres_settings(config, "veltrix-check", REGISTRATION_ROLE, vault=True), TIMEOUT_S),
     )
 
     def findings() -> Iterator[Finding]:
-        yield from judge_postgres(platform, "ledger")
+        yield from judge_postgres(ledger_servers, "ledger")
         same_servers = config.postgres.vault_hosts == config.postgres.hosts
-        yield from judge_postgres(vault, "vault", judged_already=same_servers)
-        yield from judge_pools(config, platform, vault, processes)
+        yield from judge_postgres(vault_servers, "vault", judged_already=same_servers)
+        yield from judge_pools(config, ledger_servers, vault_servers, processes)
 
     return list(findings())
 

@@ -78,8 +78,8 @@ def judge_safeguards(config: Config) -> Iterator[Finding]:
 def _check_http(config: Config) -> Iterator[Finding]:
     http, operations = config.http, config.operations
     url = http.public_url
-    secure = url is not None and url.startswith("https://")
-    if not is_loopback(http.host) and not secure:
+    is_https = url is not None and url.startswith("https://")
+    if not is_loopback(http.host) and not is_https:
         yield danger(
             "http_in_clear",
             "http.host is reachable from other machines, and http.public_url is not an https URL",
@@ -87,7 +87,7 @@ def _check_http(config: Config) -> Iterator[Finding]:
             "names, addresses, links and API keys cross the network unencrypted",
             "put a TLS proxy in front, listen where only the proxy can connect, and set http.public_url",
         )
-    elif not secure:
+    elif not is_https:
         yield danger(
             "public_url",
             "http.public_url is not an https URL",
@@ -96,8 +96,13 @@ def _check_http(config: Config) -> Iterator[Finding]:
             "set it to the public https URL",
         )
     trusted = [ip_network(network) for network in http.trusted_proxies]
-    local = [ip_address("127.0.0.1"), ip_address("::1")]
-    if secure and trusted and is_loopback(http.host) and not any(a in n for a in local for n in trusted):
+    loopback_addresses = [ip_address("127.0.0.1"), ip_address("::1")]
+    if (
+        is_https
+        and trusted
+        and is_loopback(http.host)
+        and not any(address in network for address in loopback_addresses for network in trusted)
+    ):
         yield danger(
             "trusted_proxies",
             "http.trusted_proxies",
@@ -106,7 +111,7 @@ def _check_http(config: Config) -> Iterator[Finding]:
             "and lock each other out",
             'add "127.0.0.1/32"',
         )
-    if secure and not http.trusted_proxies:
+    if is_https and not http.trusted_proxies:
         yield advice(
             "trusted_proxies",
             "http.trusted_proxies",
@@ -142,14 +147,14 @@ def _check_mail(config: Config) -> Iterator[Finding]:
             "names, addresses and links cross the network unencrypted",
             'set it to "starttls" or "tls"',
         )
-    record_s = 2 * config.postgres.statement_timeout_s if config.clustered else 0.0
-    if config.clustered and config.notification.lease_s <= smtp.timeout_s + record_s:
+    save_result_s = 2 * config.postgres.statement_timeout_s if config.clustered else 0.0
+    if config.clustered and config.notification.lease_s <= smtp.timeout_s + save_result_s:
         yield danger(
             "notice_lease",
             "notification.lease against smtp.timeout and postgres.statement_timeout",
-            f"{config.notification.lease_s:g} s against {smtp.timeout_s:g} s + {record_s:g} s",
+            f"{config.notification.lease_s:g} s against {smtp.timeout_s:g} s + {save_result_s:g} s",
             "the lease may end before the result of an attempt is recorded: mails are sent twice",
-            f"set notification.lease above {smtp.timeout_s + record_s:g} s",
+            f"set notification.lease above {smtp.timeout_s + save_result_s:g} s",
         )
     if config.notification.lease_s <= limits.OUTBOUND_TIMEOUT_S:
         yield danger(
@@ -338,15 +343,15 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
     """Check that a single-machine deployment has a recent backup on another disk."""
     from veltrix.app.problems.storage import LATEST_BACKUP
 
-    data = config.data.directory
-    if config.clustered or not (data / "log.db").is_file():
+    data_directory = config.data.directory
+    if config.clustered or not (data_directory / "log.db").is_file():
         return
     remedy = "run veltrix backup each night, as deploy/systemd/veltrix-backup.timer does"
-    only_copy = config.replica.url and "the replica is the only current copy, and deletions reach it too"
-    consequence = only_copy or "if the disk fails, all registrations are lost"
+    replica_risk = config.replica.url and "the replica is the only current copy, and deletions reach it too"
+    consequence = replica_risk or "if the disk fails, all registrations are lost"
     try:
-        age_s = (time.time() if now_s is None else now_s) - (data / LATEST_BACKUP).stat().st_mtime
-        latest = Path((data / LATEST_BACKUP).read_text("utf-8").strip())
+        age_s = (time.time() if now_s is None else now_s) - (data_directory / LATEST_BACKUP).stat().st_mtime
+        latest = Path((data_directory / LATEST_BACKUP).read_text("utf-8").strip())
     except OSError:
         yield danger("no_backup", "backups", "none is known", consequence, remedy)
         return
@@ -354,9 +359,9 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         yield danger("no_backup", "the latest backup", f"{latest} is gone", consequence, remedy)
     elif age_s > limits.BACKUP_OLD_S:
         days = f"{age_s / 86_400:.0f} days old"
-        consequence = only_copy or "what came since is lost if the disk fails"
+        consequence = replica_risk or "what came since is lost if the disk fails"
         yield danger("no_backup", "the latest backup", days, consequence, remedy)
-    elif latest.stat().st_dev == data.stat().st_dev and not config.replica.url:
+    elif latest.stat().st_dev == data_directory.stat().st_dev and not config.replica.url:
         yield advice(
             "backup_beside_data",
             "the latest backup",
@@ -392,10 +397,10 @@ _SECTIONS_WITH_KEYS: Final = ("kafka", "postgres", "etcd")
 _SECTIONS_WITH_PASSWORDS: Final = ("smtp", "openid", *_SECTIONS_WITH_KEYS)
 
 
-def judge_files(loaded: Loaded) -> Iterator[Finding]:
+def judge_files(loaded_config: Loaded) -> Iterator[Finding]:
     """Check that only the owner can read and write files with secrets."""
-    config = loaded.config
-    for path, description in _secret_files(loaded):
+    config = loaded_config.config
+    for path, description in _secret_files(loaded_config):
         try:
             mode = stat.S_IMODE(path.stat().st_mode)
         except OSError:
@@ -426,12 +431,12 @@ def _is_shared_only_with_service(path: Path, mode: int, data: Path) -> bool:
     )
 
 
-def _secret_files(loaded: Loaded) -> Iterator[tuple[Path, str]]:
-    config = loaded.config
-    configured = [key for key in _secret_keys(config) if loaded.origins[key].source is Source.FILE]
+def _secret_files(loaded_config: Loaded) -> Iterator[tuple[Path, str]]:
+    config = loaded_config.config
+    configured = [key for key in _secret_keys(config) if loaded_config.origins[key].source is Source.FILE]
     inline_secrets = [key for key in configured if not _has_password_file(config, key)]
-    if loaded.file is not None and inline_secrets:
-        yield loaded.file, f"contains {', '.join(inline_secrets)}"
+    if loaded_config.file is not None and inline_secrets:
+        yield loaded_config.file, f"contains {', '.join(inline_secrets)}"
     for section in _SECTIONS_WITH_PASSWORDS:
         path = getattr(config, section).password_file
         if path is not None:

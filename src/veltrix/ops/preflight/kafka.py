@@ -41,7 +41,6 @@ _SETTING_RISKS: Final = {
 
 def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> Iterator[Finding]:
     """Check the brokers and the topics."""
-    # `silent` lists the bootstrap servers that did not respond.
     for address, reason in cluster.silent:
         yield danger(
             "kafka_unreachable",
@@ -64,9 +63,11 @@ def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> It
     for node in cluster.nodes:
         yield from _check_broker(config, node)
     topics = cluster.topics
-    wanted = wanted_settings(settings, config.kafka.min_insync)
+    expected_settings = wanted_settings(settings, config.kafka.min_insync)
     for topic in (topics.commands, topics.facts, topics.replies):
-        yield from _check_topic(config, topic, wanted[topic.name], is_command_log=topic is topics.commands)
+        yield from _check_topic(
+            config, topic, expected_settings[topic.name], is_command_log=topic is topics.commands
+        )
     yield from _check_partition_counts(config, topics.commands, topics.facts, topics.replies)
 
 
@@ -235,12 +236,12 @@ def _check_topic(
 def _check_partition_counts(
     config: Config, commands: Topic, facts: Topic, replies: Topic
 ) -> Iterator[Finding]:
-    wanted = (
+    expected_counts = (
         (commands, config.log.partitions),
         (facts, config.log.partitions),
         (replies, config.kafka.reply_partitions),
     )
-    for topic, count in wanted:
+    for topic, count in expected_counts:
         if topic.exists and topic.partitions != count:
             yield danger(
                 "topic_shape",

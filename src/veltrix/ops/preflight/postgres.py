@@ -145,14 +145,14 @@ def _check_timeouts(server: Server, name: str) -> Iterator[Finding]:
         )
 
 
-def _check_replication(server: Server, hosts: int, database: str) -> Iterator[Finding]:
+def _check_replication(server: Server, host_count: int, database: str) -> Iterator[Finding]:
     name = f"the primary {server.address} ({database})"
-    names = server.settings.get("synchronous_standby_names", "")
-    if hosts < 2 and not server.standbys:
+    standby_names = server.settings.get("synchronous_standby_names", "")
+    if host_count < 2 and not server.standbys:
         yield danger(
             "single_replica",
             f"servers of PostgreSQL ({database})",
-            hosts,
+            host_count,
             "if the disk fails, the ledger is lost; while the server is down, nothing is decided",
             "run three with Patroni",
         )
@@ -164,7 +164,7 @@ def _check_replication(server: Server, hosts: int, database: str) -> Iterator[Fi
             "new decisions are on one disk only",
             "restart the standbys (patronictl list)",
         )
-    if not names:
+    if not standby_names:
         yield danger(
             "asynchronous",
             f"synchronous_standby_names of {name}",
@@ -173,7 +173,7 @@ def _check_replication(server: Server, hosts: int, database: str) -> Iterator[Fi
             "synchronous_mode: quorum and synchronous_mode_strict: true in Patroni (patronictl edit-config)",
         )
     else:
-        yield from _check_synchronous_standbys(server, names, name)
+        yield from _check_synchronous_standbys(server, standby_names, name)
     for role, level in _commit_levels(server):
         if level in _WEAK_COMMITS:
             yield danger(
@@ -185,9 +185,12 @@ def _check_replication(server: Server, hosts: int, database: str) -> Iterator[Fi
             )
 
 
-def _check_synchronous_standbys(server: Server, names: str, name: str) -> Iterator[Finding]:
-    """Compare the required number of synchronous standbys with those connected."""
-    match = re.fullmatch(r"\s*(?:(?:ANY|FIRST)?\s*(\d+)\s*\((.*)\)|(.*))\s*", names, re.IGNORECASE)
+def _check_synchronous_standbys(server: Server, standby_names: str, name: str) -> Iterator[Finding]:
+    """Compare the required number of synchronous standbys with those connected.
+
+    `standby_names` has the form `ANY 2 (a, b, c)`, `FIRST 1 (a, b)` or just `a, b`, which requires one.
+    """
+    match = re.fullmatch(r"\s*(?:(?:ANY|FIRST)?\s*(\d+)\s*\((.*)\)|(.*))\s*", standby_names, re.IGNORECASE)
     assert match is not None, "the last alternative matches everything"
     needed = int(match[1] or 1)
     listed = [part.strip().strip('"').lower() for part in (match[2] or match[3] or "").split(",")]
@@ -196,7 +199,7 @@ def _check_synchronous_standbys(server: Server, names: str, name: str) -> Iterat
         yield danger(
             "sync_standbys",
             f"synchronous standbys of {name}",
-            f"{len(connected)} of the {needed} that {names} asks for",
+            f"{len(connected)} of the {needed} that {standby_names} asks for",
             "commits wait: nothing is decided until a standby is back",
             "restart the standbys (patronictl list)",
         )
@@ -222,16 +225,16 @@ def _commit_levels(server: Server) -> Iterator[tuple[str, str]]:
 def _check_roles(server: Server, database: str) -> Iterator[Finding]:
     role = server.role
     if role.superuser or role.owns or role.powers:
-        power = "superuser" if role.superuser else "owner" if role.owns else ", ".join(role.powers)
+        privilege = "superuser" if role.superuser else "owner" if role.owns else ", ".join(role.powers)
         yield danger(
             "powerful_role",
             f"the role {role.name} ({database})",
-            power,
+            privilege,
             "an attacker in a service could change decisions and remove constraints",
             "remove postgres.user from the configuration of services: each then uses its own role. Only "
             "`veltrix cluster prepare` needs this user",
         )
-    for user in sorted({user for _, user, powerful in server.sessions if powerful} - {role.name}):
+    for user in sorted({user for _, user, is_superuser in server.sessions if is_superuser} - {role.name}):
         yield danger(
             "powerful_role",
             f"sessions of Veltrix ({database})",
@@ -260,33 +263,32 @@ def _check_statement_timeouts(server: Server) -> Iterator[Finding]:
 
 
 def processes_seen(servers: Sequence[Server]) -> int:
-    """The number of connected Veltrix processes."""
     return len({session for server in servers if server.primary for session, _, _ in server.sessions})
 
 
 def judge_pools(
-    config: Config, platform: Sequence[Server], vault: Sequence[Server], processes: int | None
+    config: Config, ledger_servers: Sequence[Server], vault_servers: Sequence[Server], processes: int | None
 ) -> Iterator[Finding]:
     """Check that the connection pools of all processes fit into max_connections."""
-    seen = max(processes_seen(platform), processes_seen(vault))
-    count = max(1, seen) if processes is None else processes
+    connected_count = max(processes_seen(ledger_servers), processes_seen(vault_servers))
+    process_count = max(1, connected_count) if processes is None else processes
     demands: Counter[str] = Counter()
     primaries: dict[str, Server] = {}
-    for servers in (platform, vault):
+    for servers in (ledger_servers, vault_servers):
         for server in servers:
             if server.primary and not server.error:
-                demands[server.address] += count * config.postgres.pool_max
+                demands[server.address] += process_count * config.postgres.pool_max
                 primaries[server.address] = server
     for address, demand in demands.items():
         server = primaries[address]
         limit = server.number("max_connections")
         reserved = server.number("superuser_reserved_connections") + server.number("reserved_connections")
         if demand > limit - reserved:
-            pools = demand // (count * config.postgres.pool_max)
+            pools = demand // (process_count * config.postgres.pool_max)
             yield danger(
                 "pools",
                 f"max_connections of PostgreSQL at {address}, against all pools",
-                f"{limit} less {reserved} reserved, against {demand} ({count} processes × "
+                f"{limit} less {reserved} reserved, against {demand} ({process_count} processes × "
                 f"{pools} databases × postgres.pool_max {config.postgres.pool_max})",
                 "under load, connections are refused and clients get 503",
                 f"set max_connections above {demand + reserved}, or lower postgres.pool_max",

@@ -38,23 +38,25 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
     Raises `Mismatch` with the remedy.
     """
     with DataDirectoryLock(data.path), staging_directory(data) as staging:
-        state = data.restoring
-        is_repeated = state is not None and state.backup == REPLICA
-        if state is not None and is_repeated and state.copied and state.at == at:
+        marker = data.restoring
+        is_retry = marker is not None and marker.backup == REPLICA
+        if marker is not None and is_retry and marker.copied and marker.at == at:
             return
-        if any(data.path.glob("*.db")) and not is_repeated:
+        if any(data.path.glob("*.db")) and not is_retry:
             raise Mismatch(
                 f"{data.path} has data already; move it away, or choose another directory with --data"
             )
-        state = Restoring(REPLICA, at=at)
+        marker = Restoring(REPLICA, at=at)
         sessions = restorable_sessions(replica)
         litestream = replica.litestream(sessions[-1])
         download_latest(litestream, LOG, staging)
-        is_earlier = bool(at) and datetime.fromisoformat(at).timestamp() * 1000 < _manifest(staging).at_ms
-        if is_earlier:
+        is_point_in_time = (
+            bool(at) and datetime.fromisoformat(at).timestamp() * 1000 < _manifest(staging).at_ms
+        )
+        if is_point_in_time:
             latest = (staging / LOG).rename(staging / "latest.db")
             litestream = _download_earlier_log(replica, sessions, at, staging)
-            state = replace(state, erasures=later_erasures(staging / LOG, latest))
+            marker = replace(marker, erasures=later_erasures(staging / LOG, latest))
         _download_other_databases(litestream, staging, step)
         _refuse_damaged(data, staging)
         # The vault stores a value derived from the master key, by which a wrong key is detected.
@@ -65,16 +67,16 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
         # The operator supplied the master key, so a copy of it exists elsewhere.
         data.note_key_saved()
         # The marker keeps the services from starting until the restore is complete.
-        data.mark(state)
+        data.mark(marker)
         for stale in data.path.glob("[!.]*.db*"):
             stale.unlink()
         for name in litestream.files:
             (staging / name).rename(data.path / name).chmod(0o600)
         download_uploads(replica, data.path, step)
-        # Record the latest replication session, so that the next generation is greater even if the clock is
-        # wrong.
+        # Save the replica's latest session. This server's own session then gets a higher generation number,
+        # and so supersedes it, even if the clock is wrong.
         Claim(sessions[-1]).save(data.path)
-        data.mark(replace(state, copied=True))
+        data.mark(replace(marker, copied=True))
 
 
 @contextmanager
@@ -161,15 +163,15 @@ def _manifest(staging: Path) -> Manifest:
 def _download_other_databases(litestream: Litestream, staging: Path, step: Step) -> None:
     """Download the other databases at the transactions listed in the log's manifest.
 
-    If compaction has merged that transaction away, the vault uses the next state, because it needs the keys
-    for the whole log. Other databases use the previous state.
+    Litestream's compaction may have removed a listed transaction. The vault is then restored to the next
+    available one, because it must have the keys for the whole log, and other databases to the previous one.
     """
     manifest = _manifest(staging)
 
     def fetch(name: str) -> None:
-        wanted, available = manifest.transactions[name], litestream.transactions(name)
-        earlier = [number for number in available if number <= wanted]
-        later = [number for number in reversed(available) if number >= wanted]
+        target_transaction, available = manifest.transactions[name], litestream.transactions(name)
+        earlier = [number for number in available if number <= target_transaction]
+        later = [number for number in reversed(available) if number >= target_transaction]
         if not later:
             raise Mismatch(f"the replica lacks the end of {name}; check replica.url and vault_replica.url")
         litestream.restore(name, staging / name, later[0] if name == VAULT or not earlier else earlier[0])

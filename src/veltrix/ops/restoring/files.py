@@ -43,9 +43,8 @@ async def replace_files(config: Config) -> dict[str, str]:
         *_, generation = single_row(data.log, "identity") or (0,)
         is_replayable = generation == 0
         rebuildable = ["journal.db", "coordinator.db", *(["ledger.db"] if is_replayable else [])]
-        # `restoring` is the marker of an unfinished restore, which `data.mark` writes.
-        state = data.restoring
-        is_from_backup = state is not None and bool(state.backup)
+        marker = data.restoring
+        is_from_backup = marker is not None and bool(marker.backup)
         for name in (*SIDE_DATABASES, *rebuildable):
             if (data.path / name).exists() and await is_damaged(data.path / name):
                 if is_from_backup and name not in rebuildable:

@@ -36,23 +36,26 @@ _END_ID: Final = 2**63 - 1
 
 def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:
     """Return the erasure records that are in the latest log but not in the restored one."""
-    known = _read_erasures(restored_log)
+    restored_erasures = _read_erasures(restored_log)
     try:
         latest = _read_erasures(latest_log)
     except sqlite3.DatabaseError:
         latest = _appended_erasures(restored_log, latest_log)
-    return tuple(record for command, record in latest.items() if command not in known)
+    return tuple(record for command_id, record in latest.items() if command_id not in restored_erasures)
 
 
 def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes]:
     """Read only the erasures whose row ids the restored log lacks, to avoid damaged older database pages."""
-    spans = "SELECT min(id), max(id) FROM records GROUP BY partition ORDER BY 1"
-    records, after = dict[str, bytes](), -1
+    id_ranges_query = "SELECT min(id), max(id) FROM records GROUP BY partition ORDER BY 1"
+    records, previous_id = dict[str, bytes](), -1
     try:
-        for first, last in [*rows_of(restored_log, log.KIND, "records", spans), (_END_ID, _END_ID)]:
-            if first > after + 1:
-                records |= _read_erasures(damaged_log, after, first)
-            after = last
+        for first_id, last_id in [
+            *rows_of(restored_log, log.KIND, "records", id_ranges_query),
+            (_END_ID, _END_ID),
+        ]:
+            if first_id > previous_id + 1:
+                records |= _read_erasures(damaged_log, previous_id, first_id)
+            previous_id = last_id
     except sqlite3.DatabaseError:
         raise Mismatch(
             "the replica's log is damaged, so later erasures cannot be repeated; choose another time, or "
@@ -73,21 +76,24 @@ def _read_erasures(path: Path, after: int = -1, before: int = _END_ID) -> dict[s
 
 
 async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSession) -> None:
-    """Apply the erasures again. Each is appended even if its event is lost, for future restores."""
+    """Apply the erasures again.
+
+    Each erasure is appended to the log even if its event was lost, so that future restores also repeat it.
+    """
     from veltrix.server.wiring.personal_data import erasure_operations  # loads all features
 
-    base, by_event = session.base, defaultdict[str, list[Envelope]](list)
-    erasures = erasure_operations(base, session.features)
+    foundation, by_event = session.base, defaultdict[str, list[Envelope]](list)
+    operations = erasure_operations(foundation, session.features)
     for envelope in map(decode_command, records):
         by_event[envelope.event].append(envelope)
     for event_id, envelopes in by_event.items():
-        view = await base.ports.queries.event(event_id)
+        view = await foundation.ports.queries.event(event_id)
         addresses = {address async for address in _addresses(session, view.event)} if view else set()
         for envelope in envelopes:
             if addresses:
-                await erasures.repeat(await base.event_cache.latest(event_id), envelope, addresses)
-            await base.submitter.gateway.append_and_wait(
-                envelope, partition_of(event_id), limits.WAIT_MAX_S, ""
+                await operations.repeat(await foundation.event_cache.latest(event_id), envelope, addresses)
+            await foundation.submitter.gateway.append_and_wait(
+                envelope, partition_of(event_id), limits.WAIT_MAX_S, trace=""
             )
 
 

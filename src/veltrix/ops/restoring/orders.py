@@ -42,21 +42,23 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
     An invoice issued during the restore may duplicate one that the lost server sent, so the mails of its
     partition are held for the operator.
     """
-    base, restore = session.base, await session.base.stores.restores.last()
-    assert restore is not None, "the first step has saved it"
+    foundation, restore = session.base, await session.base.stores.restores.last()
+    assert restore is not None, "take_precautions has saved the restore"
     new_range = invoice_range(restore.restored_ms)
-    async for event, order in _orders(base.ports.queries):
-        if names := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
-            text = f"invoice {names[-1]} may replace a lost one"
+    async for event, order in _orders(foundation.ports.queries):
+        if new_invoices := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
+            text = f"invoice {new_invoices[-1]} may replace a lost one"
             report.open_items.append(_item("held_invoice", event, order, text, _CHECK_INVOICE))
             if head := await stores.ledger.head(partition_of(event.id)):
                 await stores.notices.hold(head.partition, head.next_seq - 1)
                 report.unplanned += 1
         if event.spec.form.file_keys:
-            with suppress(DecryptionError):  # `losses.py` names these orders
-                (data,) = await decrypt_registrations(base.ports.vault, [order])
+            with suppress(DecryptionError):  # `losses.py` reports undecryptable orders
+                (data,) = await decrypt_registrations(foundation.ports.vault, [order])
                 for answer in files_by_id(order, data).values():
-                    if not await base.stores.answer_files.verify_restored(event.organizer, answer, order.id):
+                    if not await foundation.stores.answer_files.verify_restored(
+                        event.organizer, answer, order.id
+                    ):
                         text = f"the file {file_name(answer)} is missing"
                         report.open_items.append(_item("missing_file", event, order, text, _ASK_FOR_FILE))
 

@@ -35,25 +35,30 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
 
     Must run after the comparison with payment providers.
     """
-    base, restores = session.base, session.base.stores.restores
-    queries, restore = base.ports.queries, await restores.last()
-    assert restore is not None, "the precautions come first"
+    foundation, restores = session.base, session.base.stores.restores
+    queries, restore = foundation.ports.queries, await restores.last()
+    assert restore is not None, "take_precautions has saved the restore"
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
         # Create the console task that tells the organizer which period was lost.
         await restores.announce(organizer, restore)
         pages = event_pages(queries, organizer, limits.PAGE_MAX_ROWS)
         events = [view.event async for page in pages for view in page]
         try:
-            affected = await _events_with_unknown_payments(base.stores.unaccounted, organizer, events)
+            affected = await _events_with_unknown_payments(foundation.stores.unaccounted, organizer, events)
         except DecryptionError:  # the master key was lost, and `open_items` reports it
             affected = set()
         for event in events:
-            terms = event.spec.draw
-            if terms and event.has_pending_draw and not event.draw and terms.closes_ms <= restore.restored_ms:
+            draw_terms = event.spec.draw
+            if (
+                draw_terms
+                and event.has_pending_draw
+                and not event.draw
+                and draw_terms.closes_ms <= restore.restored_ms
+            ):
                 await restores.pause(event, Pause.DRAW, restore)
             if event.status is EventStatus.OPEN and (all_sales or event.id in affected):
                 await restores.pause(event, Pause.SALES, restore)
-                await submit(base, event, CloseEvent(), "pause", restore)
+                await submit(foundation, event, CloseEvent(), "pause", restore)
 
 
 async def _events_with_unknown_payments(

@@ -71,9 +71,11 @@ async def take_over_payments(session: RestoreSession) -> None:
     session.counts.update(takeover.counts)
 
 
-async def _compare(takeover: PaymentTakeover, store: UnaccountedStore, first: Record[Comparison]) -> None:
+async def _compare(
+    takeover: PaymentTakeover, store: UnaccountedStore, comparison: Record[Comparison]
+) -> None:
     """Run one account's comparison page by page, until it completes or fails."""
-    record: Record[Comparison] | None = first
+    record: Record[Comparison] | None = comparison
     while record is not None and not record.value.is_complete:
         try:
             await takeover.compare_page(record)
@@ -81,13 +83,14 @@ async def _compare(takeover: PaymentTakeover, store: UnaccountedStore, first: Re
             await asyncio.sleep(1)
         except (PortError, Problem):  # the error is stored in the comparison's record
             return
-        record = await store.comparisons.get(first.document.organizer, first.id)
+        record = await store.comparisons.get(comparison.document.organizer, comparison.id)
 
 
 async def unaccounted_payments(stores: ReadOnlyStores) -> list[OpenItem]:
     store = UnaccountedStore(stores.documents, stores.queries, stores.signer, SystemEntropy())
     accounts = AccountStore(stores.documents, SystemClock(), SystemEntropy(), stores.signer, {})
-    await accounts.records.due(sys.maxsize, 1)  # raises `DecryptionError` after `--new-keys`
+    # Read any one account, only to raise `DecryptionError` if `--new-keys` has replaced the master key.
+    await accounts.records.due(now_ms=sys.maxsize, limit=1)
     items = [_comparison_item(record) for record in await store.incomplete_comparisons()]
     payments = payment_records(stores.documents, stores.signer, SystemEntropy())
     for records in await store.unsettled(None):

@@ -44,10 +44,10 @@ async def opened_session(
             from veltrix.adapters.postgres import PostgresLedger, PostgresTables, PostgresVault
             from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
-            login = config, "veltrix-restore", REGISTRATION_ROLE, stack
-            postgres = await open_postgres(*login)
+            connection_args = config, "veltrix-restore", REGISTRATION_ROLE, stack
+            postgres = await open_postgres(*connection_args)
             queries, journal = PostgresLedger(postgres), SqlJournal(PostgresTables(postgres))
-            vault = PostgresVault(await open_postgres(*login, vault=True))
+            vault = PostgresVault(await open_postgres(*connection_args, vault=True))
         else:
             journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
             stack.push_async_callback(journal.close)

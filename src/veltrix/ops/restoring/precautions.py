@@ -62,24 +62,24 @@ async def run(session: RestoreSession) -> None:
     await take_precautions(session.base, session.rules_version)
 
 
-async def take_precautions(base: Foundation, rules_version: int) -> None:
+async def take_precautions(foundation: Foundation, rules_version: int) -> None:
     """Start new number ranges and extend holds. Must run before any other command.
 
     `rules_version` is the newest version that partitions may adopt. Every run starts a new range, because the
     previous one may have been used after the backup.
     """
-    restore = await _save_restore(base)
+    restore = await _save_restore(foundation)
     if rules_version >= Since.RESTORE_PRECAUTIONS:
         await asyncio.gather(
             *(
-                _adopt_rules(base, partition, rules_version)
-                for partition in range(base.ports.log.identity.partitions)
+                _adopt_rules(foundation, partition, rules_version)
+                for partition in range(foundation.ports.log.identity.partitions)
             )
         )
-    async for views in event_batches(base.ports.queries):
-        await asyncio.gather(*(_mark_restored(base, view, restore) for view in views))
+    async for views in event_batches(foundation.ports.queries):
+        await asyncio.gather(*(_mark_restored(foundation, view, restore) for view in views))
         for view in views:
-            await _extend_holds(base, view.event, restore)
+            await _extend_holds(foundation, view.event, restore)
 
 
 async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSession) -> None:
@@ -96,8 +96,8 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
     restores = RestoreStore(documents)
     if (restore := await restores.last()) is None:
         return []
-    files = RefundFileStore(documents, stores.signer, entropy)
-    refunds = UnconfirmedRefunds(documents, queries, stores.signer, entropy, restores, files)
+    refund_files = RefundFileStore(documents, stores.signer, entropy)
+    refunds = UnconfirmedRefunds(documents, queries, stores.signer, entropy, restores, refund_files)
     upload_remedy = (
         f"The organizer uploads the bank statements since {format_timestamp(restore.backup_ms)} again. The "
         f"seats are held until {format_timestamp(restore.holds_until_ms)} at least."
@@ -179,59 +179,82 @@ def event_item(kind: str, event: Event, message: str, remedy: str, **details: in
     return OpenItem(kind, event.organizer, line, remedy, {"event": event.id, **details})
 
 
-async def _save_restore(base: Foundation) -> Restore:
+async def _save_restore(foundation: Foundation) -> Restore:
     """Store and return the period that may be lost, from the ledger's last decision until now."""
-    ports, now_ms = base.ports, base.ports.clock.now_ms()
+    ports, now_ms = foundation.ports, foundation.ports.clock.now_ms()
     heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
     backup_ms = max((head.log_time_ms for head in heads if head), default=0) or now_ms
-    previous = await base.stores.restores.last()
-    if previous is not None and now_ms < previous.holds_until_ms:  # its bank transfers may still be missing
+    previous = await foundation.stores.restores.last()
+    # Include the period of a recent restore, whose lost bank transfers may not have been recorded again yet.
+    if previous is not None and now_ms < previous.holds_until_ms:
         backup_ms = min(backup_ms, previous.backup_ms)
     restore = Restore(backup_ms, now_ms)
-    await base.stores.restores.save(restore)
+    await foundation.stores.restores.save(restore)
     return restore
 
 
-async def _adopt_rules(base: Foundation, partition: int, version: int) -> None:
-    gateway, now_ms = base.submitter.gateway, base.ports.clock.now_ms()
+async def _adopt_rules(foundation: Foundation, partition: int, version: int) -> None:
+    gateway, now_ms = foundation.submitter.gateway, foundation.ports.clock.now_ms()
     if not await gateway.has_rules(partition, version):
-        identity = command_id(["", "adopt", "", "restore", f"{partition}/{now_ms}"])
-        envelope = Envelope(identity, "", "", AdoptRules(version), Actor.SYSTEM, now_ms, "")
-        await gateway.append_and_wait(envelope, partition, limits.WAIT_MAX_S, "")
+        envelope_id = command_id(["", "adopt", "", "restore", f"{partition}/{now_ms}"])
+        envelope = Envelope(
+            envelope_id,
+            organizer="",
+            event="",
+            body=AdoptRules(version),
+            actor=Actor.SYSTEM,
+            stamp_ms=now_ms,
+            fingerprint="",
+        )
+        await gateway.append_and_wait(envelope, partition, limits.WAIT_MAX_S, trace="")
         await gateway.require_rules(partition, version)
 
 
-async def _mark_restored(base: Foundation, view: EventView, restore: Restore) -> None:
-    if await base.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
+async def _mark_restored(foundation: Foundation, view: EventView, restore: Restore) -> None:
+    if await foundation.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
         since_ms = max(view.event.created_ms, view.counters.restored_ms)
-        skip_seats = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.seats_skipped)
-        await submit(base, view.event, MarkRestored(restore.restored_ms, skip_seats), "", restore)
+        numbers_to_skip = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.seats_skipped)
+        await submit(
+            foundation,
+            view.event,
+            MarkRestored(restore.restored_ms, numbers_to_skip),
+            subject="",
+            restore=restore,
+        )
 
 
-async def _extend_holds(base: Foundation, event: Event, restore: Restore) -> None:
+async def _extend_holds(foundation: Foundation, event: Event, restore: Restore) -> None:
     ttl_s = (restore.holds_until_ms - restore.restored_ms) // 1000
-    async for registrations in _awaiting_transfer(base.ports.queries, event):
+    async for registrations in _awaiting_transfer(foundation.ports.queries, event):
         commands = [
             ExtendHold(registration.id, ttl_s, after_restore=True)
             for registration in registrations
             if (registration.hold_deadline_ms or 0) < restore.holds_until_ms
         ]
         await asyncio.gather(
-            *(submit(base, event, command, command.registration, restore) for command in commands)
+            *(submit(foundation, event, command, command.registration, restore) for command in commands)
         )
 
 
-async def submit(base: Foundation, event: Event, command: Command, subject: str, restore: Restore) -> None:
+async def submit(
+    foundation: Foundation, event: Event, command: Command, subject: str, restore: Restore
+) -> None:
     """Append a command and wait for its decision, without using the event's keys.
 
     The keys are gone after the event's retention period, or if the vault was lost.
     """
-    identity = named_command_id(event, subject, f"restore {restore.restored_ms}")
+    envelope_id = named_command_id(event, subject, f"restore {restore.restored_ms}")
     envelope = Envelope(
-        identity, event.organizer, event.id, command, Actor.SYSTEM, base.ports.clock.now_ms(), ""
+        envelope_id,
+        event.organizer,
+        event.id,
+        command,
+        Actor.SYSTEM,
+        foundation.ports.clock.now_ms(),
+        fingerprint="",
     )
-    gateway = base.submitter.gateway
-    outcome = await gateway.append_and_wait(envelope, partition_of(event.id), limits.WAIT_DEFAULT_S, "")
+    gateway = foundation.submitter.gateway
+    outcome = await gateway.append_and_wait(envelope, partition_of(event.id), limits.WAIT_DEFAULT_S, trace="")
     if not isinstance(outcome, DecidedCommand):
         raise Unavailable(f"a command for event {event.id} was not decided in time; run this again")
 
@@ -248,8 +271,8 @@ async def _count_awaited(queries: Queries, event: Event, restore: Restore) -> in
 
 
 async def _awaiting_transfer(queries: Queries, event: Event) -> AsyncIterator[list[Registration]]:
-    wanted = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
-    async for page in registration_pages(queries, wanted, _CONCURRENT):
+    unpaid_filter = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
+    async for page in registration_pages(queries, unpaid_filter, _CONCURRENT):
         yield [registration for registration in page if has_days_to_pay(registration)]
 
 

@@ -125,17 +125,17 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
 
 def _is_copied(data: DataDirectory, backup: _Backup) -> bool:
     """Whether this backup is in the data directory already, and only has to be repaired."""
-    state = data.restoring
-    return state is not None and state.copied and state.backup == str(backup.directory)
+    marker = data.restoring
+    return marker is not None and marker.copied and marker.backup == str(backup.directory)
 
 
 def _check_target(data: DataDirectory, backup: _Backup) -> None:
     """Raise `Mismatch` if the copy would replace data, or the key of another deployment."""
-    state = data.restoring
-    if state is not None and (state.backup or _interrupted_before(data, backup)) and not state.copied:
+    marker = data.restoring
+    if marker is not None and (marker.backup or _interrupted_before(data, backup)) and not marker.copied:
         return
     if any(data.path.glob("*.db")):
-        hint = f". To complete its restore, run: {data.command('restore')}" if state is not None else ""
+        hint = f". To complete its restore, run: {data.command('restore')}" if marker is not None else ""
         raise Mismatch(
             f"{data.path} has data already; move it away, or choose another directory with --data{hint}"
         )

@@ -139,10 +139,10 @@ class ComparingFeed:
     """The sequence number of the last fact published before the restore, by partition."""
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
-        known = self.published.get(partition, {})
-        tail = self._tails.setdefault(partition, max(known, default=0))
+        published_facts = self.published.get(partition, {})
+        last_published_seq = self._tails.setdefault(partition, max(published_facts, default=0))
         for fact in facts:
-            published_fact = known.get(fact.seq)
+            published_fact = published_facts.get(fact.seq)
             if published_fact is not None and published_fact != encode_fact(fact):
                 self.mismatch = (
                     f"fact {fact.seq} of partition {partition} differs from the published one: the log, the "
@@ -150,9 +150,9 @@ class ComparingFeed:
                 )
                 raise Unavailable(self.mismatch)
             self.compared += published_fact is not None
-        new = [fact for fact in facts if fact.seq > tail]
-        if new:
-            await self.feed.publish(partition, new, next_offset)
+        new_facts = [fact for fact in facts if fact.seq > last_published_seq]
+        if new_facts:
+            await self.feed.publish(partition, new_facts, next_offset)
 
     async def last_seq(self, partition: int) -> int:
         """Return 0, so that all facts are passed to `publish` again."""
@@ -162,23 +162,24 @@ class ComparingFeed:
         raise NotImplementedError
 
 
-async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> RestoreReport:
+async def repair(stores: Stores, progress: Step, *, older_notices: bool = False) -> RestoreReport:
     """Replay missing commands, repeat erasures, and hold notices. On success, `run_steps` must follow.
 
-    `step` is a progress callback. `older_notices` means that the notice store is known to be outdated, so the
-    notices of every partition are held.
+    With `notices_outdated`, the notices of every partition are held.
     """
     log = renumbered(stores.log)
     report = RestoreReport(generation=stores.log.identity.generation)
     heads_before = {partition: await stores.ledger.head(partition) for partition in stores.partitions}
-    planned_seqs = {partition: await stores.notices.position(partition) for partition in stores.partitions}
+    notice_store_seqs = {
+        partition: await stores.notices.position(partition) for partition in stores.partitions
+    }
     ledger_seqs = {partition: head.next_seq - 1 if head else 0 for partition, head in heads_before.items()}
     feed_seqs = {partition: await stores.feed.last_seq(partition) for partition in stores.partitions}
     # A notice store that is ahead of the ledger was not rolled back, so it still knows what was sent.
     partitions_to_hold = [
         partition
         for partition in stores.partitions
-        if older_notices or planned_seqs[partition] <= ledger_seqs[partition]
+        if older_notices or notice_store_seqs[partition] <= ledger_seqs[partition]
     ]
     for partition in partitions_to_hold:
         report.held += await stores.notices.hold(partition, max(ledger_seqs[partition], feed_seqs[partition]))
@@ -189,7 +190,7 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
     }
     feed = ComparingFeed(stores.feed, published)
     async with _run_processing_service(stores, log, feed, MemoryReplies()) as service:
-        heads_after = await _wait_until_decided(service, step, lambda: feed.mismatch)
+        heads_after = await _wait_until_decided(service, progress, lambda: feed.mismatch)
     report.compared = feed.compared
     for partition, head in heads_after.items():
         previous_head = heads_before[partition]
@@ -201,10 +202,10 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
             )
         if partition in partitions_to_hold:
             report.held += await stores.notices.hold(partition, head.next_seq - 1)
-            report.unplanned += max(0, head.next_seq - 1 - planned_seqs[partition])
-    report.erasures = await repeat_erasures(stores, step)
+            report.unplanned += max(0, head.next_seq - 1 - notice_store_seqs[partition])
+    report.erasures = await repeat_erasures(stores, progress)
     report.held = await stores.notices.held()
-    await audit_stores(stores, report, step)
+    await audit_stores(stores, report, progress)
     return report
 
 
@@ -212,17 +213,17 @@ async def run_steps(
     stores: Stores,
     open_session: OpenSession,
     report: RestoreReport,
-    step: Step,
+    progress: Step,
     steps: Sequence[RestoreStep] = STEPS,
 ) -> None:
     log, replies = renumbered(stores.log), MemoryReplies()
     async with (
         _run_processing_service(stores, log, stores.feed, replies) as service,
-        open_session(log, stores.ledger, stores.vault, replies, step) as session,
+        open_session(log, stores.ledger, stores.vault, replies, progress) as session,
     ):
-        for run in steps:
-            await run(session)
-        await _wait_until_decided(service, step)
+        for restore_step in steps:
+            await restore_step(session)
+        await _wait_until_decided(service, progress)
         ports = session.base.ports
         read_only = ReadOnlyStores(ports.documents, ports.queries, ports.vault, session.base.signer)
         report.counts = dict(session.counts)
@@ -252,36 +253,42 @@ async def _run_processing_service(
 
 
 async def _wait_until_decided(
-    service: ProcessingService, step: Step, mismatch: Callable[[], str] = str
+    service: ProcessingService, progress: Step, get_mismatch: Callable[[], str] = str
 ) -> dict[int, Head]:
     """Wait until each partition has processed its whole log, and return the partitions' positions.
 
-    `mismatch` returns an error message that aborts the wait, or an empty string.
+    `get_mismatch` returns an error message that aborts the wait, or an empty string.
     """
     log, clock = service.log, service.clock
-    ends = {partition: (await log.bounds(partition))[1] for partition in range(log.identity.partitions)}
-    last_position, total, since_s = -1, sum(ends.values()), clock.monotonic_s()
+    end_offsets = {
+        partition: (await log.bounds(partition))[1] for partition in range(log.identity.partitions)
+    }
+    last_position, total, last_progress_s = -1, sum(end_offsets.values()), clock.monotonic_s()
     while True:
-        heads = {partition: await service.ledger.head(partition) for partition in ends}
-        done = {partition: head for partition, head in heads.items() if head and _is_settled(head, ends)}
-        if mismatch() or service.failed:
-            raise Mismatch(mismatch() or next(iter(service.failed.values())))
-        if len(done) == len(ends):
+        heads = {partition: await service.ledger.head(partition) for partition in end_offsets}
+        done = {
+            partition: head for partition, head in heads.items() if head and _is_settled(head, end_offsets)
+        }
+        if get_mismatch() or service.failed:
+            raise Mismatch(get_mismatch() or next(iter(service.failed.values())))
+        if len(done) == len(end_offsets):
             return done
         position = sum(head.next_offset + head.relayed_seq for head in heads.values() if head is not None)
         if position != last_position:
-            last_position, since_s = position, clock.monotonic_s()
-        elif clock.monotonic_s() - since_s > _STALL_TIMEOUT_S:
+            last_position, last_progress_s = position, clock.monotonic_s()
+        elif clock.monotonic_s() - last_progress_s > _STALL_TIMEOUT_S:
             raise Unavailable(
                 "processing makes no progress; check that all engines answer and that no service runs"
             )
-        step("Deciding again", sum(head.next_offset for head in heads.values() if head), total)
+        progress("Deciding again", sum(head.next_offset for head in heads.values() if head), total)
         await asyncio.sleep(_POLL_S)
 
 
-def _is_settled(head: Head, ends: dict[int, int]) -> bool:
-    """Whether a partition is decided and its facts are published; its erasures are then done, too."""
-    return head.next_offset >= ends[head.partition] and head.relayed_seq >= head.next_seq - 1
+def _is_settled(head: Head, end_offsets: dict[int, int]) -> bool:
+    """Whether a partition has processed all commands and published all facts, which implies that its
+    erasures are complete.
+    """
+    return head.next_offset >= end_offsets[head.partition] and head.relayed_seq >= head.next_seq - 1
 
 
 async def acquire_partition(stores: Stores, partition: int) -> Grant:
@@ -297,7 +304,7 @@ async def acquire_partition(stores: Stores, partition: int) -> Grant:
     return grant
 
 
-async def repeat_erasures(stores: Stores, step: Step) -> int:
+async def repeat_erasures(stores: Stores, progress: Step) -> int:
     """Destroy the keys of all erased people."""
     erasures, keys = 0, list[str]()
     async for person_keys in erased_keys(stores.ledger, stores.partitions):
@@ -306,13 +313,13 @@ async def repeat_erasures(stores: Stores, step: Step) -> int:
         if len(keys) >= _KEY_BATCH_SIZE:
             await stores.vault.destroy(keys)
             keys = []
-            step("Repeating erasures", erasures, erasures)
+            progress("Repeating erasures", erasures, erasures)
     if keys:
         await stores.vault.destroy(keys)
     return erasures
 
 
-async def audit_stores(stores: Stores, report: RestoreReport, step: Step) -> None:
-    audit_report = await audit(renumbered(stores.log), stores.ledger, step)
+async def audit_stores(stores: Stores, report: RestoreReport, progress: Step) -> None:
+    audit_report = await audit(renumbered(stores.log), stores.ledger, progress)
     report.audit = "PASS" if audit_report.passed else "FAIL"
     report.reason = report.reason or audit_report.reason

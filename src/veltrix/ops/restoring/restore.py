@@ -8,7 +8,7 @@ are repeated before any service can read the data.
 **The log was replaced:** the new log becomes the next generation. Its offsets continue above all earlier
 offsets, so that orders' arrival numbers stay ordered and unique.
 
-Either way, the steps of `steps.py` follow. The `step` parameter of these functions is a progress callback.
+Either way, the steps of `steps.py` follow.
 """
 
 from __future__ import annotations
@@ -177,17 +177,17 @@ async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) ->
     )
 
 
-async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> RestoreReport:
+async def restore(config: Config, progress: Step, *, pause_sales: bool = False) -> RestoreReport:
     """Decide missing commands, repeat erasures, and hold notices that may have been sent.
 
     Raises `Mismatch` with the remedy if the stores do not belong together. Can be run again.
     """
     if not config.clustered:
-        return await _restore_directory(config, step, pause_sales)
+        return await _restore_directory(config, progress, pause_sales)
     async with opened_stores(config) as stores:
         backup_ms = await _log_time_ms(stores)
-        erase_again = await _begin_erasures(config, stores, step)
-        report = await repair(stores, step)
+        erase_again = await _begin_erasures(config, stores, progress)
+        report = await repair(stores, progress)
         if report.can_start:
             steps: list[RestoreStep] = [
                 *_steps(pause_sales),
@@ -195,7 +195,7 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
                 partial(extend_lost_period, [backup_ms]),
                 partial(report_lost_period, report, ("revocations",)),
             ]
-            await _finish(config, stores, report, step, steps)
+            await _finish(config, stores, report, progress, steps)
         return report
 
 
@@ -204,7 +204,7 @@ async def _log_time_ms(stores: Stores) -> int:
     return max((head.log_time_ms for head in heads if head), default=0)
 
 
-async def _begin_erasures(config: Config, stores: Stores, step: Step) -> RestoreStep:
+async def _begin_erasures(config: Config, stores: Stores, progress: Step) -> RestoreStep:
     """Delete the records of people whose erasure is in the log but not yet in the ledger.
 
     Return a step that repeats the deletion after the replay. The first deletion is needed because a restore
@@ -216,40 +216,43 @@ async def _begin_erasures(config: Config, stores: Stores, step: Step) -> Restore
         for partition in stores.partitions
         for erasure in (await undecided_erasures(log, stores.ledger, partition)).values()
     ]
-    async with _sessions(config)(log, stores.ledger, stores.vault, MemoryReplies(), step) as session:
+    async with _sessions(config)(log, stores.ledger, stores.vault, MemoryReplies(), progress) as session:
         erase = partial(erase_records, await find_erased(erasures, session))
         await erase(session)
     return erase
 
 
 async def _finish(
-    config: Config, stores: Stores, report: RestoreReport, step: Step, steps: Sequence[RestoreStep]
+    config: Config, stores: Stores, report: RestoreReport, progress: Step, steps: Sequence[RestoreStep]
 ) -> None:
     """Report data that cannot be decrypted, then run the restore steps."""
-    step("Decrypting", 0, 1)
+    progress("Decrypting", 0, 1)
     report.open_items = await unreadable_data(config)
     if report.open_items and config.clustered:
         await replace_hash_keys(config)
     # A trial restore runs on an isolated copy, and must not contact payment providers.
     if is_trial(config):
-        steps = [run for run in steps if run is not take_over_payments]
-    await run_steps(stores, _sessions(config), report, step, [*steps, partial(review_orders, stores, report)])
+        steps = [restore_step for restore_step in steps if restore_step is not take_over_payments]
+    await run_steps(
+        stores, _sessions(config), report, progress, [*steps, partial(review_orders, stores, report)]
+    )
 
 
-async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> RestoreReport:
+async def _restore_directory(config: Config, progress: Step, pause_sales: bool) -> RestoreReport:
     """Restore a single machine's data directory.
 
-    The databases' stamps are updated last, so that a repeated run finds the same outdated files.
+    Each database has a stamp, a counter and time that show whether it is older than the others. The stamps
+    are updated last, so that a repeated run finds the same outdated files.
     """
-    data, files = DataDirectory.of(config), await replace_files(config)
-    outdated = {*files, *outdated_databases(data.path)}
+    data, file_actions = DataDirectory.of(config), await replace_files(config)
+    outdated = {*file_actions, *outdated_databases(data.path)}
     async with opened_stores(config) as stores:
         await _require_matching_log(stores, renumbered(stores.log))
-        state = data.restoring or Restoring()
-        state = replace(state, pause_sales=pause_sales or state.pause_sales)
-        data.mark(state)
-        report = await repair(stores, step, older_notices=bool(state.backup) or "notices.db" in outdated)
-        report.files = files
+        marker = data.restoring or Restoring()
+        marker = replace(marker, pause_sales=pause_sales or marker.pause_sales)
+        data.mark(marker)
+        report = await repair(stores, progress, older_notices=bool(marker.backup) or "notices.db" in outdated)
+        report.files = file_actions
         if not report.can_start:
             return report
         await asyncio.to_thread(check_files, data.path)
@@ -260,12 +263,12 @@ async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> R
             # The new replication generation makes this server supersede the old one.
             begin_generation(data.path, await _log_time_ms(stores))
         steps: list[RestoreStep] = [
-            *_steps(state.pause_sales),
-            partial(repeat_later_erasures, state.erasures),
+            *_steps(marker.pause_sales),
+            partial(repeat_later_erasures, marker.erasures),
             partial(extend_lost_period, [stamp_of(data.path / name).at_ms for name in outdated]),
         ]
-        await _finish(config, stores, report, step, steps)
-        report.erasures += len(state.erasures)
+        await _finish(config, stores, report, progress, steps)
+        report.erasures += len(marker.erasures)
         await _complete(data)
         return report
 
@@ -280,7 +283,7 @@ async def _complete(data: DataDirectory) -> None:
     data.marker.unlink(missing_ok=True)
 
 
-async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) -> RestoreReport:
+async def adopt_log(config: Config, progress: Step, *, pause_sales: bool = False) -> RestoreReport:
     """Bind the ledger to a new log that replaces a lost one.
 
     Raises `Mismatch` if the log is the ledger's own. Can be run again.
@@ -298,25 +301,27 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
                 "delete the topic and run veltrix cluster prepare) and run this again; otherwise run: "
                 "veltrix restore"
             )
-        highest = max(generation_of(head.next_offset) for head in heads)
-        at_least = highest if identity.topic_id in topic_ids else highest + 1
-        bound = LogIdentity(identity.topic_id, identity.partitions, max(at_least, identity.generation))
+        ledger_generation = max(generation_of(head.next_offset) for head in heads)
+        min_generation = ledger_generation if identity.topic_id in topic_ids else ledger_generation + 1
+        new_identity = LogIdentity(
+            identity.topic_id, identity.partitions, max(min_generation, identity.generation)
+        )
         if not config.clustered:
-            set_generation(config.data.directory / "log.db", bound.generation)
-        report = RestoreReport(generation=bound.generation)
+            set_generation(config.data.directory / "log.db", new_identity.generation)
+        report = RestoreReport(generation=new_identity.generation)
         for partition in stores.partitions:
             grant = await acquire_partition(stores, partition)
-            await stores.ledger.rebind(partition, grant.term, grant.owner, bound)
+            await stores.ledger.rebind(partition, grant.term, grant.owner, new_identity)
             await stores.coordinator.release(grant)
             report.decided[partition] = 0
-            step("Binding partitions", partition + 1, identity.partitions)
-        report.erasures = await repeat_erasures(stores, step)
+            progress("Binding partitions", partition + 1, identity.partitions)
+        report.erasures = await repeat_erasures(stores, progress)
         report.held = await stores.notices.held()
     if not is_restore_unfinished(config):  # otherwise `restore` follows
         async with opened_stores(config) as stores:
-            await audit_stores(stores, report, step)
+            await audit_stores(stores, report, progress)
             lost_period = partial(report_lost_period, report, ("erasures", "revocations"))
-            await _finish(config, stores, report, step, [*_steps(pause_sales), lost_period])
+            await _finish(config, stores, report, progress, [*_steps(pause_sales), lost_period])
             if not config.clustered:
                 await _complete(DataDirectory.of(config))
     return report
@@ -343,7 +348,10 @@ def is_restore_unfinished(config: Config) -> bool:
 
 
 async def held_notices(config: Config, send: bool | None) -> int:
-    """Send held notices (True), drop them (False), or only count them (None)."""
+    """Return the number of held notices.
+
+    `send=True` sends them, `False` drops them, and `None` keeps them.
+    """
     async with opened_notices(config) as notices:
         return await notices.held() if send is None else await notices.release(send=send)
 

@@ -38,12 +38,12 @@ class RestoreSession:
 async def session_on(
     externals: Externals, settings: Settings, progress: Step, rules_version: int = NEWEST_RULES
 ) -> AsyncIterator[RestoreSession]:
-    base = Foundation(externals, settings)
-    await base.submitter.gateway.start()
+    foundation = Foundation(externals, settings)
+    await foundation.submitter.gateway.start()
     # The sweep wakes callers that wait for a command whose reply was lost.
-    sweep = asyncio.create_task(base.submitter.gateway.sweep(), name="restore/sweep")
+    sweep = asyncio.create_task(foundation.submitter.gateway.sweep(), name="restore/sweep")
     try:
-        yield RestoreSession(base, Features(base), progress, rules_version)
+        yield RestoreSession(foundation, Features(foundation), progress, rules_version)
     finally:
         sweep.cancel()
         await asyncio.gather(sweep, return_exceptions=True)

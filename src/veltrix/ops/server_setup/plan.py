@@ -96,23 +96,22 @@ def _system_steps(settings: SettingsChange) -> Iterator[Step]:
         yield _command("useradd --system --shell /usr/sbin/nologin --home-dir /var/lib/veltrix", _USER)
     if not os.path.lexists(_BIN / PROGRAM.name):
         yield _command("ln -s", PROGRAM, _BIN)
-    disks = [
+    replica_paths = [
         Path(url) for url in (config.replica.url, config.vault_replica.url) if url and url.startswith("/")
     ]
-    new_disks = [
-        disk for disk in disks if disk in map(Path, settings.added.values())
-    ]  # others may be unmounted
-    for directory in (config.data.directory, Path("/var/backups/veltrix"), *new_disks):
+    # Create only newly configured replica directories: the others may be on a disk that is not mounted.
+    new_replica_paths = [path for path in replica_paths if path in map(Path, settings.added.values())]
+    for directory in (config.data.directory, Path("/var/backups/veltrix"), *new_replica_paths):
         if not directory.exists() or (directory.owner() != _USER and not any(directory.iterdir())):
             yield _command(f"install -d -o {_USER} -g {_USER} -m 700", directory)
     for unit in ("veltrix.service", "veltrix-backup.service", "veltrix-backup.timer"):
         yield from _new_file(_UNITS / unit, (_SHARED / "systemd" / unit).read_text("utf-8"))
-    if paths := " ".join(
-        f'"-{path}"' for path in (config.data.directory, *disks) if path != Path("/var/lib/veltrix")
+    if writable_paths := " ".join(
+        f'"-{path}"' for path in (config.data.directory, *replica_paths) if path != Path("/var/lib/veltrix")
     ):
         for unit in ("veltrix", "veltrix-backup"):
             yield from _new_file(
-                _UNITS / f"{unit}.service.d/directories.conf", f"[Service]\nReadWritePaths={paths}\n"
+                _UNITS / f"{unit}.service.d/directories.conf", f"[Service]\nReadWritePaths={writable_paths}\n"
             )
 
 

@@ -58,7 +58,7 @@ def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str
     overrides = {key: ("veltrix setup", value) for key, value in (added | placeholders).items()}
     config = load(file if sections else Path(os.devnull), overrides, environ={}).config
     added |= {f"{section}.password_file": str(path) for section, path in passwords.items()}
-    kept = [key for key, value in requested.items() if str(values[key]).lower() != value.lower()]
+    ignored_keys = [key for key, value in requested.items() if str(values[key]).lower() != value.lower()]
     text = file.read_text("utf-8") if file.exists() else _HEADING
     for key, value in added.items():
         text = _with_setting(text, key, value)
@@ -66,7 +66,7 @@ def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str
         tomllib.loads(text)
     except tomllib.TOMLDecodeError:  # the operator has written a section as dotted keys or an inline table
         raise Mismatch(f"{file} cannot be extended; add {', '.join(added)} yourself") from None
-    return SettingsChange(added, kept, passwords, text, config)
+    return SettingsChange(added, ignored_keys, passwords, text, config)
 
 
 def _lacks_password(section: str, values: Mapping[str, Any]) -> bool:

@@ -68,7 +68,8 @@ CHANGED: Final = "changed"
 REFUSED: Final = "refused"
 _SELECTION_PART_SIZE: Final = 5_000
 _SINGLE_READS_MAX: Final = 1_000
-_PAGE_SIZE: Final = 25  # small, because other requests wait for a page at each of their queries
+"""Up to this many registrations are loaded by id. For more, the whole event is scanned."""
+_PAGE_SIZE: Final = 25  # small, because loading a page delays the queries of other requests
 _VERSION_CONFLICTS: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLICT.value})
 
 SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
@@ -156,9 +157,7 @@ class _RegistrationPlan(msgspec.Struct, array_like=True):
 
 
 class ActionParams(ActionBody):
-    """A bulk action's job parameters: the request, plus `quiet`, which `JobRunner.begin` sets and actions
-    ignore.
-    """
+    """A bulk action's job parameters. `quiet` is unused, but `JobRunner.begin` may store it for any job."""
 
     quiet: bool | UnsetType = UNSET
 
@@ -201,6 +200,7 @@ _FIXED_REQUESTS: Final[Mapping[Action, tuple[str, Mapping[str, bool]]]] = {
     Action.RELEASE_OVERDUE: ("release", {}),
     Action.MARK_REFUNDED: ("money-returns", {"elsewhere": True}),
 }
+"""The last path segment and the body for actions that send the same request for every registration."""
 _TAG_FIELDS: Final = {Action.ADD_TAG: "add_tags", Action.REMOVE_TAG: "remove_tags"}
 _BATCHED_ACTIONS: Final = frozenset({*_TAG_FIELDS, Action.SEND_TICKETS})
 """Actions that handle a whole chunk with one write. The others need a command for each registration."""
@@ -260,9 +260,9 @@ class BulkActionOperations:
         if body.action in _TAG_FIELDS and (not body.tag.strip() or "," in body.tag):
             raise invalid_body(FieldFault("/tag", "comma" if body.tag.strip() else "blank"))
         if body.action in DISCONTINUATIONS:
-            moves = body.action is Action.MOVE_TICKETS
+            is_move = body.action is Action.MOVE_TICKETS
             ticket_discontinuation.validate_discontinuation(
-                cached_event.event.spec, body.category, body.to if moves else None
+                cached_event.event.spec, body.category, body.to if is_move else None
             )
             self._check_message(body)
             statuses = (
@@ -282,16 +282,17 @@ class BulkActionOperations:
                 FieldFault("/unused", "one_decision", {"other": "from_day" if body.from_day else body.action})
             )
         await self._require_rules(cached_event, body)
-        started = await self._jobs.start(
+        started_job = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=cached_event.event.id, once=request.recorded_key, language=request.language,
         )  # fmt: skip
-        job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
+        job = await self._jobs.wait_for(started_job, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
 
     async def _require_rules(self, cached_event: CachedEvent, body: ActionBody) -> None:
-        """Refuse the action if the event's partition still runs a version of the business rules without
-        it.
+        """Refuse the action if the business rules of the event's partition are too old to support it.
+
+        The commands built here are never submitted. They only identify the required version of the rules.
         """
         if body.from_day or body.unused or body.action in TASK_ACTIONS or "pending" in body.people:
             await self._gateway.require_rules_for(
@@ -299,8 +300,8 @@ class BulkActionOperations:
             )
         if "slot" in body.people:
             await self._gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
-        is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
-        if is_about_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:  # new since 0.7.0
+        targets_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
+        if targets_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:
             await self._gateway.require_rules(cached_event.partition, Since.JOURNAL)
         if body.action in _REFUND_ACTIONS:
             percent = body.percent if body.action is Action.RETURN_PART else None
@@ -396,11 +397,11 @@ class BulkActions:
         unchanged = [registration for _, _, registration in chunk if registration is not None]
         if params.action is Action.SEND_TICKETS:
             cached_event = await self._event_cache.find(context.event)
-            requests = {
+            idempotency_keys = {
                 registration.person: f"tickets {context.id} {registration.person}"
                 for registration in unchanged
             }
-            await self._send_tickets(cached_event, requests)
+            await self._send_tickets(cached_event, idempotency_keys)
         else:
             body = msgspec.convert({_TAG_FIELDS[params.action]: [params.tag]}, NoteBody)
             problems = await self._tags.change_tags(context.organizer, context.job.by, unchanged, body)
@@ -421,14 +422,14 @@ class BulkActions:
         params = context.params
         ids = await select_registration_ids(self._people, self._signer, cached_event.event, params.people)
         candidates: list[tuple[bool, str, int]] = []
-        progress, unsent = context.progress, await self._refund_problems.unsent(context.organizer)
+        progress, unsent_refunds = context.progress, await self._refund_problems.unsent(context.organizer)
         day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
-                if repeated := await self._refunds_to_repeat(params, cached_event.event, registration):
-                    progress.refund_minor = (progress.refund_minor or 0) + sum(repeated.values())
-                if repeated or _add_to_preview(
-                    params, progress, cached_event.event, registration, unsent, day
+                if retried_refunds := await self._refunds_to_repeat(params, cached_event.event, registration):
+                    progress.refund_minor = (progress.refund_minor or 0) + sum(retried_refunds.values())
+                if retried_refunds or _add_to_preview(
+                    params, progress, cached_event.event, registration, unsent_refunds, day
                 ):
                     # Waitlisted orders go first, so that none is promoted to a freed seat.
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
@@ -438,17 +439,17 @@ class BulkActions:
             (registration_id, version)
             for _, registration_id, version in sorted(candidates, key=lambda candidate: candidate[0])
         ]
-        # `claim` is the id of the job's lease. It separates this selection from an interrupted run's.
-        now_ms, claim = self._ports.clock.now_ms(), context.job.claim
+        # The id of the job's lease separates this selection from that of an interrupted run.
+        now_ms, lease_id = self._ports.clock.now_ms(), context.job.claim
         expires_ms = now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS
         for start in range(0, len(selection), _SELECTION_PART_SIZE):
-            part_id = f"{context.id}.{claim}.{start // _SELECTION_PART_SIZE}"
+            part_id = f"{context.id}.{lease_id}.{start // _SELECTION_PART_SIZE}"
             part = self._selections.new(
                 context.organizer, part_id, selection[start : start + _SELECTION_PART_SIZE],
                 now_ms, event=context.event, about=context.id, expires_ms=expires_ms,
             )  # fmt: skip
             await self._selections.add(part)
-        progress.selection = claim
+        progress.selection = lease_id
         self._reports.reset(context)
         for start in range(0, len(selection), limits.JOB_REPORT_ROWS):
             rows = selection[start : start + limits.JOB_REPORT_ROWS]
@@ -479,7 +480,7 @@ class BulkActions:
         part = await self._selections.get(context.organizer, part_id)
         if part is None:
             if done < context.job.total:
-                raise Problem("unknown_job")  # its list was deleted
+                raise Problem("unknown_job")  # the stored selection was deleted
             return []
         chunk: list[tuple[str, int, Registration | None]] = []
         for registration_id, version in part.value[done % _SELECTION_PART_SIZE :][: limits.JOB_CHUNK]:
@@ -512,8 +513,10 @@ class BulkActions:
         if action in DISCONTINUATIONS:
             plan.requests = discontinuation_requests(registration, params.category, params.to)
         elif action is Action.RETURN_MONEY:
-            decision = {name: value for name in ("from_day", "unused") if (value := getattr(params, name))}
-            plan.requests = [(f"{path}/money-returns", decision)]
+            refund_options = {
+                name: value for name in ("from_day", "unused") if (value := getattr(params, name))
+            }
+            plan.requests = [(f"{path}/money-returns", refund_options)]
             for payment, amount_minor in (await self._refunds_to_repeat(params, event, registration)).items():
                 plan.requests.append((f"{path}/refunds", {"payment": payment, "amount_minor": amount_minor}))
         elif action is Action.RETURN_PART:
@@ -576,7 +579,7 @@ def _add_to_preview(
     progress: ActionProgress,
     event: Event,
     registration: Registration,
-    unsent: UnsentRefundAmounts,
+    unsent_refunds: UnsentRefundAmounts,
     day: Day | None,
 ) -> bool:
     """Add the registration's amounts to `progress` if the action applies to it, and return whether it
@@ -586,12 +589,14 @@ def _add_to_preview(
         if event.status is not EventStatus.CANCELLED or not granted_refund_minor(event, registration):
             return False
         refund_minor = remainder_refund_minor(event, registration, params.from_day or "")
-        progress.add_refund(refund_minor, min(refund_minor, unsent.minor(registration, cancelled=True)))
+        progress.add_refund(
+            refund_minor, min(refund_minor, unsent_refunds.minor(registration, cancelled=True))
+        )
     elif params.action in _REFUND_ACTIONS:
-        percent = params.percent or 0 if params.action is Action.RETURN_PART else 0
+        percent = (params.percent or 0) if params.action is Action.RETURN_PART else 0
         if not (refund_minor := granted_refund_minor(event, registration, percent)):
             return False
-        unsent_minor = unsent.minor(
+        unsent_minor = unsent_refunds.minor(
             registration, cancelled=event.status is EventStatus.CANCELLED, percent=percent
         )
         progress.add_refund(refund_minor, unsent_minor)

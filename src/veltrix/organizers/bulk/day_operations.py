@@ -157,7 +157,9 @@ class DayOperations:
             if isinstance(command, CancelDay) and _needs_cancellation_job(
                 cached_event.event.spec, command.day
             ):
-                await self._slots.start(request, cached_event.event, SlotCancellationParams([], command))
+                await self._slots.start(
+                    request, cached_event.event, SlotCancellationParams(slots=[], day=command)
+                )
             if isinstance(command, CancelDay) and command.refund:
                 await self._jobs.start(
                     request.organizer_key, self.job_kind, DayRefundParams(command.day),
@@ -188,12 +190,23 @@ class DayOperations:
     )
     async def impact(self, request: HttpRequest) -> DayImpact:
         cached_event, day = await self._load(request)
-        event, impact = cached_event.event, DayImpact(0, None, 0, 0, 0, 0, 0)
+        event, impact = (
+            cached_event.event,
+            DayImpact(
+                people=0,
+                currency=None,
+                refund_minor=0,
+                refunded_registrations=0,
+                waived_minor=0,
+                paid_elsewhere=0,
+                slots_refund_minor=0,
+            ),
+        )
         if not day.cancelled:
             # Preview the day as if it were cancelled with a refund for all orders.
-            day = replace(day, refund=DayRefund(limits.CLOCK_MAX_MS, follows_slots=True))
-        notified = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
-        async for registration in rows_of(registration_pages(self._queries, notified, _PAGE_SIZE)):
+            day = replace(day, refund=DayRefund(before_ms=limits.CLOCK_MAX_MS, follows_slots=True))
+        recipient_filter = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
+        async for registration in rows_of(registration_pages(self._queries, recipient_filter, _PAGE_SIZE)):
             _add_to_impact(impact, event, day, registration)
         return impact
 
@@ -215,19 +228,27 @@ class DayOperations:
             event = replace(event, status=EventStatus.CANCELLED, changed_ms=self._clock.now_ms())
         remaining_days = event.spec.coming_days(event.changed_ms)
         has_begun = 0 < len(remaining_days) < len(event.spec.scheduled_days())
-        impact = CancellationImpact(remaining_days[0].key if has_begun else None, 0, 0, 0, 0, 0, 0)
-        unsent = await self._refund_problems.unsent(event.organizer)
+        impact = CancellationImpact(
+            from_day=remaining_days[0].key if has_begun else None,
+            refund_minor=0,
+            refunded_registrations=0,
+            unsent_minor=0,
+            paid_elsewhere=0,
+            elsewhere_minor=0,
+            written_off_minor=0,
+        )
+        unsent_refunds = await self._refund_problems.unsent(event.organizer)
         async for registration in rows_of(
             registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)
         ):
             if impact.from_day and (
                 refund_minor := remainder_refund_minor(event, registration, impact.from_day)
             ):
-                unsent_minor = min(refund_minor, unsent.minor(registration, cancelled=True))
+                unsent_minor = min(refund_minor, unsent_refunds.minor(registration, cancelled=True))
                 impact.unsent_minor += unsent_minor
                 impact.refund_minor += refund_minor - unsent_minor
                 impact.refunded_registrations += refund_minor > unsent_minor
-            impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in registration.tickets())
+            impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in registration.tickets())
             impact.unused_refund_minor += remainder_refund_minor(event, registration, "")
             if registration.account and registration.account.disputes and is_cancelled_midway(event):
                 statement = statement_of(current_event, registration)
@@ -254,7 +275,7 @@ class DayOperations:
         cached_event = await self._event_cache.latest(context.event)
         if not progress.cancelled:
             if not await self._system_commands.submit_named(
-                cached_event, CancelDay(day_key, True), context.id, "cancel"
+                cached_event, CancelDay(day_key, refund=True), context.id, "cancel"
             ):
                 raise Problem("unavailable")
             progress.cancelled = True
@@ -305,18 +326,18 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
     day_prices = _prices(registration, tickets_on_refunded_days(spec, registration))
     if all_reductions := pending_reductions(spec, day, registration) | day_prices | slot_prices:
         before = statement_of(event, registration)
-        without_slots, after = (
+        after_slot_refunds, after_all_refunds = (
             statement_of(event, if_changed(event, registration, partial(reduced, reductions=reductions)))
             if reductions
             else before
             for reductions in (slot_prices, all_reductions)
         )
-        refund_minor = max(0, after.refundable_minor - without_slots.refundable_minor)
+        refund_minor = max(0, after_all_refunds.refundable_minor - after_slot_refunds.refundable_minor)
         impact.currency = before.currency
-        impact.slots_refund_minor += max(0, without_slots.refundable_minor - before.refundable_minor)
+        impact.slots_refund_minor += max(0, after_slot_refunds.refundable_minor - before.refundable_minor)
         impact.refund_minor += refund_minor
         impact.refunded_registrations += bool(refund_minor)
-        impact.waived_minor += without_slots.due_minor - after.due_minor
+        impact.waived_minor += after_slot_refunds.due_minor - after_all_refunds.due_minor
 
 
 def _prices(registration: Registration, numbers: set[int]) -> dict[int, int]:

@@ -110,12 +110,11 @@ class ExportJobs:
         self, request: HttpRequest, key: ApiKey, body: ExportBody, cached_event: CachedEvent
     ) -> Created[JobOut]:
         people_query(self._signer, cached_event.event, body.people)  # validates the filter
-        # `once` is an idempotency key: a retried request gets the same job.
-        started = await self._jobs.start(
+        started_job = await self._jobs.start(
             key, self.job_kind, body,
             event=cached_event.event.id, once=request.recorded_key, language=request.language,
         )  # fmt: skip
-        job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
+        job = await self._jobs.wait_for(started_job, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
 
     async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:

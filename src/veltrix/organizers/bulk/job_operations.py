@@ -165,7 +165,10 @@ def job_created(record: Record[Job], language: str) -> Created[JobOut]:
 
 
 def job_out(record: Record[Job], language: str) -> JobOut:
-    """Convert a stored job to its API representation. `job.order` holds the job's parameters."""
+    """Convert a stored job to its API representation.
+
+    `job.order` holds the job's parameters, and `job.ahead` counts items that are processed but not yet saved.
+    """
     job, document = record.value, record.document
     progress = msgspec.convert(job.state, _PublicProgress)
     file = progress.file
@@ -309,8 +312,8 @@ class JobOperations:
         record = await self._jobs.find(key, job_id)
         if not record.value.begun:
             await self._jobs.wait_for(record, limits.WAIT_DEFAULT_S)
-        begun = await self._jobs.begin(record.document.organizer, record.id, quiet=not body.mail)
-        return job_out(begun, request.language)
+        started_job = await self._jobs.begin(record.document.organizer, record.id, quiet=not body.mail)
+        return job_out(started_job, request.language)
 
     @Operation(
         "DELETE",

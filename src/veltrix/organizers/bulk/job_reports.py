@@ -243,12 +243,12 @@ class JobReports:
                 lambda: xlsx_export.chunks(workbook), content_type, headers, closed=workbook.close
             )
         limit, cursor_scope = page_size(query), f"{record.id}?{query.get('result', '')}"
-        first, page, next_cursor = (
+        start_index, page, next_cursor = (
             parse_cursor(query, "report", cursor_scope, int) or 0,
             list[ItemResult](),
             None,
         )
-        async for number, result in self.results(record, first):
+        async for number, result in self.results(record, start_index):
             if len(page) == limit:
                 next_cursor = encode_cursor("report", cursor_scope, number)
                 break
@@ -283,12 +283,12 @@ class JobReports:
     async def _listed_people(self, record: Record[Job], page: list[ItemResult]) -> dict[int, ListedPerson]:
         """Load an import preview's personal data for a page, by row number. Deleted files are skipped."""
         people: dict[int, ListedPerson] = {}
-        for stored in msgspec.convert(record.value.state, ReportProgress).people_files:
-            if not any(stored.first_row <= result.row <= stored.last_row for result in page):
+        for people_file in msgspec.convert(record.value.state, ReportProgress).people_files:
+            if not any(people_file.first_row <= result.row <= people_file.last_row for result in page):
                 continue
             with suppress(Problem):
                 raw = b"".join(
-                    [part async for part in self._files.read(record.document.organizer, stored.file)]
+                    [part async for part in self._files.read(record.document.organizer, people_file.file)]
                 )
                 people |= msgspec.json.decode(raw, type=dict[int, ListedPerson])
         return people
@@ -303,11 +303,11 @@ class JobReports:
         contacts = {
             registration.id: data.person for registration, data in zip(registrations, decrypted, strict=True)
         }
-        listed_people = await self._listed_people(record, page)
+        imported_people = await self._listed_people(record, page)
         for result in page:
             row = ReportRow(result.result)
-            if listed := listed_people.get(result.row):
-                row.name, row.email, row.person = listed.name, listed.email, listed
+            if imported_person := imported_people.get(result.row):
+                row.name, row.email, row.person = imported_person.name, imported_person.email, imported_person
             if result.registration:
                 person = contacts.get(result.registration)
                 row.registration = result.registration

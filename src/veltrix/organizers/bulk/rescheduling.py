@@ -122,12 +122,15 @@ class RescheduleOperations:
         self, request: HttpRequest, body: RescheduleBody, cached_event: CachedEvent
     ) -> JsonResponse[EventOut]:
         route, event = f"POST {_PATH}", cached_event.event
-        identity, content = self._submitter.request(request, route), fingerprint_content((route,), body)
+        identity, fingerprint_data = (
+            self._submitter.request(request, route),
+            fingerprint_content((route,), body),
+        )
         # A retried request gets the result of its first attempt.
-        if earlier := await self._submitter.gateway.first_decision(
-            self._submitter.command_id(identity, cached_event), cached_event.hashes.request(content)
+        if first_decision := await self._submitter.gateway.first_decision(
+            self._submitter.command_id(identity, cached_event), cached_event.hashes.request(fingerprint_data)
         ):
-            return await self._submitter.decided(request, earlier)
+            return await self._submitter.decided(request, first_decision)
         if (versions := request.if_match()) is not None and event.version not in versions:
             raise Problem("precondition_failed")
         await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
@@ -146,34 +149,38 @@ class RescheduleOperations:
                 request.organizer_key, self.job_kind, RescheduleParams(event.moves.rescheduled_ms),
                 event=event.id, once=f"{identity.key} {event.version}", language=request.language,
             )  # fmt: skip
-        envelope = self._submitter.envelope(identity, cached_event, command, content)
+        envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_data)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         await self._occurrences.date_changed(replace(event, spec=spec))
         return response
 
     async def _new_spec(self, event: Event, body: RescheduleBody) -> EventSpec:
         """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""
-        old, now_ms = event.spec, self._clock.now_ms()
+        old_spec, now_ms = event.spec, self._clock.now_ms()
         if event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED)
         if event.status is EventStatus.ENDED and not has_just_ended(event, now_ms):
             raise Problem(Refusal.EVENT_ENDED)
-        spec = _validate_new_times(old, body, now_ms)
+        spec = _validate_new_times(old_spec, body, now_ms)
         if (
-            spec.draw != old.draw
+            spec.draw != old_spec.draw
             and (view := await self._queries.event(event.id))
             and view.counters.has_entries
         ):
             _raise_first_fault(check_entered_draw(event, spec, now_ms))
-        if old.series:
-            spec = replace(spec, series=edited_occurrence(old.series, old, spec))
+        if old_spec.series:
+            spec = replace(spec, series=edited_occurrence(old_spec.series, old_spec, spec))
         is_refundable = (
-            spec.payment and spec.starts_local != old.starts_local and _concerns_tickets(old, spec)
+            spec.payment and spec.starts_local != old_spec.starts_local and _concerns_tickets(old_spec, spec)
         )
         # A full refund is offered only if the event has at least one registration.
-        if body.full_refund and is_refundable and await self._queries.registrations(Filter(event.id), -1, 1):
+        if (
+            body.full_refund
+            and is_refundable
+            and await self._queries.registrations(Filter(event.id), after=-1, limit=1)
+        ):
             offer = with_full_refund(spec, now_ms).full_refund
-            if offer and offer != old.full_refund:
+            if offer and offer != old_spec.full_refund:
                 # The 0 is replaced by the command's time when the command is processed.
                 spec = replace(spec, full_refund=replace(offer, before_ms=0))
         return spec
@@ -200,49 +207,55 @@ class RescheduleOperations:
     async def impact(self, cached_event: CachedEvent, query: Query) -> RescheduleImpact:
         if not await self._submitter.gateway.has_rules(cached_event.partition, Fix.RESCHEDULING.since):
             raise Problem("upgrade_in_progress")
-        event, old, now_ms = cached_event.event, cached_event.event.spec, self._clock.now_ms()
+        event, old_spec, now_ms = cached_event.event, cached_event.event.spec, self._clock.now_ms()
         spec = await self._new_spec(
-            event, RescheduleBody(query.get("starts_at", old.starts_local), query.get("ends_at"))
+            event, RescheduleBody(query.get("starts_at", old_spec.starts_local), query.get("ends_at"))
         )
         rescheduled_event, moved_row_keys = (
-            replace(event, spec=spec, moves=Moves(now_ms)),
-            set(moved_rows(old, spec)),
+            replace(event, spec=spec, moves=Moves(rescheduled_ms=now_ms)),
+            set(moved_rows(old_spec, spec)),
         )
         impact = RescheduleImpact(
             event_out(rescheduled_event, self._links.event_page(event.id), full=True),
-            days=len(spec.scheduled_days()) if spec.starts_local != old.starts_local else 0,
+            days=len(spec.scheduled_days()) if spec.starts_local != old_spec.starts_local else 0,
             slots=sum(row.count - len(row.closed) for row in spec.slot_rows if row.key in moved_row_keys),
-            sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old)),
+            sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old_spec)),
         )
-        if spec.starts_local != old.starts_local:
+        if spec.starts_local != old_spec.starts_local:
             # `returning` means that buyers may cancel their own tickets.
             hours = {step.hours for step in spec.refund_steps} | {spec.returning_until}
             impact.cancellation_deadlines = len(hours - {None}) if spec.returning else 0
             impact.reminders = sum(due_ms > now_ms for due_ms in spec.reminders_ms())
-        if spec.ends_local != old.ends_local:
+        if spec.ends_local != old_spec.ends_local:
             impact.helper_links = len(await self._helper_links.following_links(event))
-        if _concerns_tickets(old, spec):
+        if _concerns_tickets(old_spec, spec):
             impact.wallet_passes = await self._count_wallet_passes(event.id)
             await self._count_orders(
-                impact, rescheduled_event, moved_row_keys, offers_refund=spec.full_refund != old.full_refund
+                impact,
+                rescheduled_event,
+                moved_row_keys,
+                offers_refund=spec.full_refund != old_spec.full_refund,
             )
         return impact
 
     async def _count_orders(
-        self, impact: RescheduleImpact, event: Event, rows: set[str], *, offers_refund: bool
+        self, impact: RescheduleImpact, event: Event, moved_row_keys: set[str], *, offers_refund: bool
     ) -> None:
-        """Add the effects on active orders to `impact`. `rows` has the keys of the slot rows that move."""
-        cancelled = replace(event, status=EventStatus.CANCELLED)
+        """Add the effects on active orders to `impact`.
+
+        `moved_row_keys` names the rows of time slots that move.
+        """
+        cancelled_event = replace(event, status=EventStatus.CANCELLED)
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             people = len(everyone(order, NoticeKind.EVENT_CHANGED))
             impact.people += people
             impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
             impact.bookings += sum(
-                row_key_of(ticket.slot) in rows for ticket in order.active_tickets() if ticket.slot
+                row_key_of(ticket.slot) in moved_row_keys for ticket in order.active_tickets() if ticket.slot
             )
-            impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in order.tickets())
+            impact.used_tickets += sum(ticket.is_checked_in(day=None) for ticket in order.tickets())
             impact.payment_deadlines += rescheduled_order(event, order) != order
-            impact.refund_minor += granted_refund_minor(cancelled, order) if offers_refund else 0
+            impact.refund_minor += granted_refund_minor(cancelled_event, order) if offers_refund else 0
 
     async def step(self, context: JobContext[RescheduleParams, RescheduleProgress]) -> int | None:
         """Wait until the event has been rescheduled, then update one page of orders per step.
@@ -258,7 +271,7 @@ class RescheduleOperations:
         if cached_event.event.moves.rescheduled_ms == context.params.previous_ms:
             progress.waits += 1
             return (
-                self._clock.now_ms() + (_FIRST_WAIT_MS << progress.waits - 1)
+                self._clock.now_ms() + (_FIRST_WAIT_MS << (progress.waits - 1))
                 if progress.waits <= _WAITS_MAX
                 else None
             )
@@ -276,23 +289,25 @@ class RescheduleOperations:
         return 0
 
 
-def _validate_new_times(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
+def _validate_new_times(old_spec: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
     """Validate the requested times, and return the spec with them. Raises `Problem`."""
     requested = Day("", body.starts_at, body.ends_at or body.starts_at)
-    faults = check_period("", requested, old.time_zone)
+    faults = check_period("", requested, old_spec.time_zone)
     _raise_first_fault(fault for fault in faults if body.ends_at or fault.field == "starts_local")
     try:
-        _, usual_end = shifted_times(old, time_between(old.starts_local, body.starts_at), old.time_zone)
-        spec = rescheduled(old, body.starts_at, body.ends_at or usual_end, now_ms)
+        _, default_end = shifted_times(
+            old_spec, time_between(old_spec.starts_local, body.starts_at), old_spec.time_zone
+        )
+        spec = rescheduled(old_spec, body.starts_at, body.ends_at or default_end, now_ms)
     except (OverflowError, ValueError):
         raise invalid_body(FieldFault("/starts_at", "time_out_of_range", {"given": body.starts_at})) from None
     _raise_first_fault(check_spec(spec))
-    if old.days and body.ends_at not in (None, usual_end):
+    if old_spec.days and body.ends_at not in (None, default_end):
         raise invalid_body(FieldFault("/ends_at", "follows_days"))
     if spec.ends_ms() <= now_ms:
         raise invalid_body(FieldFault("/ends_at" if body.ends_at else "/starts_at", "past"))
-    for pointer, local in ("/starts_at", requested.starts_local), ("/ends_at", requested.ends_local):
-        if is_skipped_time(local, old.time_zone):
+    for pointer, local_time in ("/starts_at", requested.starts_local), ("/ends_at", requested.ends_local):
+        if is_skipped_time(local_time, old_spec.time_zone):
             raise invalid_body(FieldFault(pointer, "skipped_time"))
     return spec
 
@@ -303,10 +318,13 @@ def _raise_first_fault(faults: Iterable[Fault]) -> None:
         raise invalid_body(FieldFault(pointer, fault.code, fault.params))
 
 
-def _concerns_tickets(old: EventSpec, new: EventSpec) -> bool:
+def _concerns_tickets(old_spec: EventSpec, new_spec: EventSpec) -> bool:
     """Whether the change affects ticket holders. If all tickets are for slots, only moved slots count."""
-    has_new_time = (old.starts_local, old.ends_local) != (new.starts_local, new.ends_local)
-    return bool(moved_rows(old, new)) if has_only_slots(new) else has_new_time
+    has_new_time = (old_spec.starts_local, old_spec.ends_local) != (
+        new_spec.starts_local,
+        new_spec.ends_local,
+    )
+    return bool(moved_rows(old_spec, new_spec)) if has_only_slots(new_spec) else has_new_time
 
 
 def _sale_deadlines(spec: EventSpec) -> set[int | None]:

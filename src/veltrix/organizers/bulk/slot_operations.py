@@ -44,7 +44,7 @@ from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/slots"
 _ITEM: Final = QueryParam("item", "Only the slots of the programme item with this key.", {"type": "string"})
-_TICKET_NUMBERS: Final = 2**32  # a cursor combines an arrival number and a ticket number
+_TICKET_NUMBERS: Final = 2**32  # a cursor is arrival number * this base + ticket number
 _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 
 
@@ -96,10 +96,10 @@ class SlotOperations:
     )
     async def bookings(self, query: Query, event: Event) -> SlotBookingPage:
         limit = page_size(query)
-        after = parse_cursor(query, "slots", event.id, int) or 0
+        cursor = parse_cursor(query, "slots", event.id, int) or 0
         # Start at the cursor's own registration (hence `- 1`), which may have further tickets.
         registrations = await self._queries.registrations(
-            Filter(event.id, ACTIVE), after // _TICKET_NUMBERS - 1, limit + 1
+            Filter(event.id, ACTIVE), cursor // _TICKET_NUMBERS - 1, limit + 1
         )
         prefix = f"{query['item']}/" if query.get("item") else ""
         orders = [
@@ -110,10 +110,10 @@ class SlotOperations:
         people = await decrypt_registrations(self._vault, orders)
         rows = {
             position: row
-            for order, names in zip(orders, people, strict=True)
-            for row in _bookings(event, order, names)
+            for order, personal_data in zip(orders, people, strict=True)
+            for row in _bookings(event, order, personal_data)
             if row.slot.startswith(prefix)
-            and (position := order.arrival * _TICKET_NUMBERS + row.seat) > after
+            and (position := order.arrival * _TICKET_NUMBERS + row.seat) > cursor
         }
         page = sorted(rows)[:limit]
         next_position = registrations[limit].arrival * _TICKET_NUMBERS if len(registrations) > limit else None
@@ -144,7 +144,7 @@ class SlotOperations:
         for index, key in enumerate(body.slots):
             if find_slot(event.spec, key) is None:
                 raise invalid_body(FieldFault(f"/slots/{index}", "not_a_slot", {"given": key}))
-        await self.start(request, event, SlotCancellationParams(body.slots, None), request.recorded_key)
+        await self.start(request, event, SlotCancellationParams(body.slots, day=None), request.recorded_key)
         await self._close(event.id, body.slots)
         return await self.current(event)
 
@@ -154,7 +154,6 @@ class SlotOperations:
     async def start(
         self, request: HttpRequest, event: Event, params: SlotCancellationParams, once: str = ""
     ) -> None:
-        """Start the cancellation job. `once` is an optional idempotency key."""
         await self._jobs.start(
             request.organizer_key, self.job_kind, params, event=event.id, once=once, language=request.language
         )
@@ -208,9 +207,8 @@ class SlotOperations:
             if decided is None or decided.decision.refusal is not None:
                 raise Problem("unavailable")
             context.count("done", 1)
-        if (
-            not cancellations
-        ):  # otherwise the page is read again, for further tickets of the same registrations
+        # After cancellations the same page is read again, because its orders may have more affected tickets.
+        if not cancellations:
             progress.after = page[-1].arrival
         return 0
 
@@ -242,18 +240,20 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
             attendee_out(registration, index, people),
             [ticket, *active_addons(registration, ticket.number)],
         )
-        timed = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
-        visited = {visits.list_key for visits in ticket.visits or ()}
-        for booked, slot in timed:
+        slot_tickets = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
+        checked_in_lists = {visits.list_key for visits in ticket.visits or ()}
+        for slot_ticket, slot in slot_tickets:
             yield SlotBooking(
                 slot.key,
                 registration.id,
-                booked.number,
+                slot_ticket.number,
                 attendee.name if attendee else None,
-                waiting=not booked.has_place or registration.status not in SEATED,
-                checked_in=slot.row.key in visited if booked.addon else ticket.checked_in_ms is not None,
-                overlaps=[other.key for other in overlapping_slots(event.spec, registration, booked)],
-                refund_minor=_paid_minor(registration, [booked] if booked.addon else tickets),
+                waiting=not slot_ticket.has_place or registration.status not in SEATED,
+                checked_in=slot.row.key in checked_in_lists
+                if slot_ticket.addon
+                else ticket.checked_in_ms is not None,
+                overlaps=[other.key for other in overlapping_slots(event.spec, registration, slot_ticket)],
+                refund_minor=_paid_minor(registration, [slot_ticket] if slot_ticket.addon else tickets),
             )
 
 

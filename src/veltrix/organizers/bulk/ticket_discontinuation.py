@@ -41,9 +41,9 @@ def validate_discontinuation(spec: EventSpec, type_key: str, target_key: str | N
     kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
     if type_key not in kinds:
         raise _unknown_ticket_type("/category", type_key, kinds)
-    others = [key for key, kind in kinds.items() if kind == kinds[type_key] and key != type_key]
-    if target_key is not None and target_key not in others:
-        raise _unknown_ticket_type("/to", target_key, others)
+    valid_targets = [key for key, kind in kinds.items() if kind == kinds[type_key] and key != type_key]
+    if target_key is not None and target_key not in valid_targets:
+        raise _unknown_ticket_type("/to", target_key, valid_targets)
 
 
 def _unknown_ticket_type(field: str, value: str, expected: Iterable[str]) -> Problem:
@@ -88,11 +88,11 @@ def discontinuation_refund_minor(
 
     def change(ticket: Ticket) -> Ticket:
         if ticket.number in discontinued and target is not None:
-            return repriced(event, registration, ticket, target, None)
-        ends = ticket.number in discontinued or (
+            return repriced(event, registration, ticket, target, code=None)
+        is_cancelled = ticket.number in discontinued or (
             ticket.addon is not UNSET and ticket.addon.ticket in discontinued
         )
-        return replace(ticket, active=False) if ends else ticket
+        return replace(ticket, active=False) if is_cancelled else ticket
 
     after = statement_of(event, if_changed(event, registration, change))
     return max(0, after.refundable_minor - before.refundable_minor)
@@ -134,9 +134,8 @@ class TicketDiscontinuation:
         message = {"to": recipient_filter, "texts": texts, "send": {"when": "now"}}
         created = await self._requests.send(context, "POST", path, message, key="message")
         view = await self._requests.send(context, "GET", f"{path}/{created['message']['id']}")
-        if (
-            view["message"]["status"] not in _FINAL_MESSAGE_STATUSES
-        ):  # recipients are selected while it is being sent
+        # Recipients are selected during sending, so the tickets must not change until the message is sent.
+        if view["message"]["status"] not in _FINAL_MESSAGE_STATUSES:
             return self._clock.now_ms() + _POLL_MS
         progress.message_sent = True
         return None

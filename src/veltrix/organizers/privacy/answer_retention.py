@@ -102,18 +102,21 @@ class AnswerRetention:
         system_commands: SystemCommands,
         jobs: JobRunner,
         rotation: KeyRotation,
-        forget_files: Callable[[str, str], Awaitable[None]],
+        delete_files: Callable[[str, str], Awaitable[None]],
         delete_invitations: Callable[[AnyJobContext], Awaitable[int | None]],
     ) -> None:
-        """`forget_files` deletes an organizer's files about an event. `delete_invitations` deletes some of
-        the invitations to the job's event, and returns None if none were left."""
+        """`delete_files` deletes an organizer's files about an event.
+
+        `delete_invitations` deletes a batch of the invitations to the job's event, and returns None if none
+        were left.
+        """
         self._ports = ports
         self._event_cache = event_cache
         self._submitter = submitter
         self._jobs = jobs
         self._rotation = rotation
         self._notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
-        self._delete_files = forget_files
+        self._delete_files = delete_files
         self._delete_invitations = delete_invitations
         self._commands = system_commands
         self._completed = RecordStore(ports.documents, signer, ports.entropy, "answers-deleted", int)
@@ -136,7 +139,7 @@ class AnswerRetention:
             if due_ms is None or due_ms > now_ms or await self._completed.get(event.organizer, event.id):
                 continue
             # Jobs are started with an API key, so this system job gets a synthetic one.
-            key = ApiKey(KIND, event.organizer, frozenset({Scope.WRITE}), "", now_ms)
+            key = ApiKey(KIND, event.organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=now_ms)
             daily_key = f"{event.id} {now_ms // limits.DAY_MS}"
             await self._jobs.start(key, self.job_kind, AnswerDeletionParams(), event=event.id, once=daily_key)
 
@@ -195,10 +198,10 @@ class AnswerRetention:
         unreadable.
         """
         version, form = registration.version, cached_event.event.spec.form
-        for number, person in ((None, contact), *guests.items()):
+        for ticket_number, person in ((None, contact), *guests.items()):
             if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
                 continue
-            command = await self._reencrypt_command(cached_event, registration, stripped, number)
+            command = await self._reencrypt_command(cached_event, registration, stripped, ticket_number)
             if not await self._commands.submit_one(cached_event, command, version):
                 return False
             version += 1
@@ -236,16 +239,20 @@ class AnswerRetention:
         )
 
     async def _encrypt(
-        self, cached_event: CachedEvent, registration: Registration, data: Person, replaced: EncryptedPayload
+        self,
+        cached_event: CachedEvent,
+        registration: Registration,
+        data: Person,
+        old_payload: EncryptedPayload,
     ) -> EncryptedPayload:
         # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        identity, nonce = (
+        command_id, nonce = (
             system_command_id(cached_event, registration.id, key_id),
             self._submitter.random_bytes.token(NONCE_BYTES),
         )
         return encrypt_person(
-            data, key, nonce, cached_event.event.id, identity, key_id, replaced.form_version
+            data, key, nonce, cached_event.event.id, command_id, key_id, old_payload.form_version
         )
 
     async def _destroy_unused_keys(self, cached_event: CachedEvent, context: _Context) -> None:
@@ -257,7 +264,7 @@ class AnswerRetention:
         used = await self._used_keys(cached_event)
         keys: dict[str, str] = {}
         async for payloads in stored_payloads(
-            self._ports, cached_event.partition, [cached_event.event.id], 0, end
+            self._ports, cached_event.partition, [cached_event.event.id], offset=0, end=end
         ):
             keys |= {
                 payload.key_id: payload.command for _, payload, _, _ in payloads if payload.key_id not in used
@@ -283,8 +290,8 @@ class AnswerRetention:
         remaining = [key_id for key_id in keys if key_id in existing]
         if not remaining:
             return
-        name = " ".join(["answers", context.id, *remaining])  # no e-mail address has a space
-        fictitious_person = cached_event.hashes.person(name)
+        fictitious_address = " ".join(["answers", context.id, *remaining])  # no e-mail address has a space
+        fictitious_person = cached_event.hashes.person(fictitious_address)
         key_groups = [
             KEY_SEPARATOR.join(remaining[start : start + _KEYS_PER_COMMAND])
             for start in range(0, len(remaining), _KEYS_PER_COMMAND)

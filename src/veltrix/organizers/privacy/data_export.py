@@ -118,13 +118,13 @@ class PersonalDataExportOperations:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         exports, presences = list[KeptEvent](), list[Presence]()
-        searched = [cached_event async for cached_event in self._events(organizer, query.get("event"))]
-        for cached_event in searched:
-            export, in_event = await self._export_address(cached_event, email)
+        searched_events = [cached_event async for cached_event in self._events(organizer, query.get("event"))]
+        for cached_event in searched_events:
+            export, event_presences = await self._export_address(cached_event, email)
             if export.registrations or export.decisions or export.seats:
                 exports.append(export)
-                presences += in_event
-        subject = DataSubject(organizer, email, presences, searched=searched)
+                presences += event_presences
+        subject = DataSubject(organizer, email, presences, searched=searched_events)
         return await self._response(subject, exports)
 
     @Operation(
@@ -174,10 +174,14 @@ class PersonalDataExportOperations:
         a time.
         """
         linked_registration, organizer = access.registration, access.cached_event.event.organizer
-        held = [] if access.former_holder else await self._bookings.occurrences_of(linked_registration)
-        orders = {occurrence.registration.id: order_of(occurrence.registration) for occurrence in held}
-        related = await self._bookings.related_registration_ids(organizer, linked_registration)
-        for registration_id in dict.fromkeys([*orders, *related]):
+        held_occurrences = (
+            [] if access.former_holder else await self._bookings.occurrences_of(linked_registration)
+        )
+        order_by_registration = {
+            occurrence.registration.id: order_of(occurrence.registration) for occurrence in held_occurrences
+        }
+        related_ids = await self._bookings.related_registration_ids(organizer, linked_registration)
+        for registration_id in dict.fromkeys([*order_by_registration, *related_ids]):
             other = (
                 None
                 if registration_id == linked_registration.id
@@ -185,7 +189,7 @@ class PersonalDataExportOperations:
             )
             if other is None:
                 continue
-            if buyer := buyer_in(other, orders.get(other.id, access.order)):
+            if buyer := buyer_in(other, order_by_registration.get(other.id, access.order)):
                 (person,) = await decrypt_payloads(self._vault, other.event, [buyer.box])
                 if person is not None and same_email(person.email, email):
                     yield other, buyer.order, buyer.person
@@ -201,16 +205,16 @@ class PersonalDataExportOperations:
         cached_event = await self._event_cache.find(registration.event)
         presence = await find_presence(self._queries, cached_event, person, registration.id)
         presence.orders = {order}
-        held = [registration] if order == order_of(registration) else []
-        return await self._export_person(presence, held, by_link=True), presence
+        held_registrations = [registration] if order == order_of(registration) else []
+        return await self._export_person(presence, held_registrations, by_link=True), presence
 
     async def _response(self, subject: DataSubject, exports: list[KeptEvent]) -> JsonResponse[PersonExport]:
         organizer, email = subject.organizer, subject.email
-        choices: list[KeptChoice] = []
+        mail_preferences: list[KeptChoice] = []
         bounced = False
         if email is not None:
             addresses = address_hashes(self._hashes, organizer, stored_email_forms(email))
-            choices = [
+            mail_preferences = [
                 KeptChoice(
                     suppression.category, suppression.reason.value, format_timestamp(suppression.created_ms)
                 )
@@ -218,7 +222,7 @@ class PersonalDataExportOperations:
             ]
             bounced = bool(await self._notification_ports.deliveries.bounced([(organizer, addresses[0])]))
         now = format_timestamp(self._clock.now_ms())
-        export = PersonExport(organizer, email, now, exports, choices, bounced)
+        export = PersonExport(organizer, email, now, exports, mail_preferences, bounced)
         for store in self._stores:
             await store.export(subject, export)
         return json_response(
@@ -249,23 +253,24 @@ class PersonalDataExportOperations:
         export, presences = await self._export_person(presence, presence.held, by_link=False), [presence]
         _remove_hash_collisions(export, presence, email)
         known_ids = {registration.id for registration in export.registrations}
-        async for registration, decrypted, numbers in find_registrations(
+        async for registration, decrypted, ticket_numbers in find_registrations(
             self._queries, self._vault, Filter(cached_event.event.id), matches
         ):
             if registration.id in known_ids:
                 continue
-            if decrypted.person is not None and matches(decrypted.person.email):  # an older release's hash
+            if decrypted.person is not None and matches(decrypted.person.email):
+                # The person is the contact, but an older release hashed their address differently.
                 presences.append(
                     await find_presence(self._queries, cached_event, registration.person, registration.id)
                 )
-                older = await self._export_person(presences[-1], [registration], by_link=True)
-                export.registrations += older.registrations
-                export.decisions += older.decisions
-                export.notices += older.notices
+                legacy_export = await self._export_person(presences[-1], [registration], by_link=True)
+                export.registrations += legacy_export.registrations
+                export.decisions += legacy_export.decisions
+                export.notices += legacy_export.notices
             else:
                 presence.guest_in.append(registration)
-                export.seats += self._export_tickets(registration, decrypted, numbers)
-                export.notices += await self._export_notices(registration.id, presence.person, ())
+                export.seats += self._export_tickets(registration, decrypted, ticket_numbers)
+                export.notices += await self._export_notices(registration.id, presence.person, decisions=())
         return export, presences
 
     async def _export_ticket(
@@ -273,13 +278,14 @@ class PersonalDataExportOperations:
     ) -> tuple[KeptEvent, Presence]:
         """Export what is stored about the attendee of a single ticket."""
         cached_event, registration = access.cached_event, access.registration
-        holder, person = decrypted.seats.get(access.seat or 0), access.person
-        if holder is not None:  # before rules version 4, only the payload identified the attendee
-            person = cached_event.hashes.person(canonical_email(holder.email) or "")
+        attendee, person_hash = decrypted.seats.get(access.seat or 0), access.person
+        if attendee is not None:
+            # Hash the decrypted address: tickets from before version 4 of the business rules store no hash.
+            person_hash = cached_event.hashes.person(canonical_email(attendee.email) or "")
         decisions = [
             (decision, fact)
             for decision, fact in (
-                await find_presence(self._queries, cached_event, person, registration.id)
+                await find_presence(self._queries, cached_event, person_hash, registration.id)
             ).decisions
             if fact is not None and fact.fact.seat == access.seat
         ]
@@ -291,14 +297,16 @@ class PersonalDataExportOperations:
         export = KeptEvent(
             cached_event.event.id,
             cached_event.event.spec.title.best(""),
-            person,
+            person_hash,
             [],
             await self._export_decisions(cached_event.event.id, decisions),
-            await self._export_notices(registration.id, person, decisions),
+            await self._export_notices(registration.id, person_hash, decisions),
             list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
-        return export, Presence(cached_event, person, [], guest_in=[replace(registration, seats=own_tickets)])
+        return export, Presence(
+            cached_event, person_hash, decisions=[], guest_in=[replace(registration, seats=own_tickets)]
+        )
 
     def _export_tickets(
         self, registration: Registration, decrypted: PersonalData, numbers: list[int]
@@ -391,9 +399,9 @@ class PersonalDataExportOperations:
         if fact is None or registration is None or not decision.key_id:
             return None
         if registration.id != decision.subject:  # a transferred ticket's new registration is in the next fact
-            (fact,) = await self._queries.facts(decision.partition, fact.seq, 1)
+            (fact,) = await self._queries.facts(decision.partition, after_seq=fact.seq, limit=1)
             registration = fact.fact.registration
-            assert registration is not None, "somebody received a ticket"
+            assert registration is not None, "the fact after a transfer has the new registration"
         key_id = split_keys(decision.key_id)[0]
         return next((payload for payload in registration.boxes() if payload.key_id == key_id), None)
 

@@ -142,12 +142,12 @@ async def earlier_contacts(queries: Queries, event: str, person: str) -> AsyncIt
     queue = [(person, "")]
     for later_person, registration_id in queue:
         async for decision, numbered in history_of(queries, event, later_person):
-            corrected = None if numbered is None else await corrected_buyer(queries, numbered.fact)
-            if corrected is not None and registration_id in ("", decision.subject):
-                earlier = corrected[0]
-                yield earlier
-                if (earlier.person, decision.subject) not in queue:
-                    queue.append((earlier.person, decision.subject))
+            correction = None if numbered is None else await corrected_buyer(queries, numbered.fact)
+            if correction is not None and registration_id in ("", decision.subject):
+                previous_contact = correction[0]
+                yield previous_contact
+                if (previous_contact.person, decision.subject) not in queue:
+                    queue.append((previous_contact.person, decision.subject))
 
 
 def registration_of(decision: Decision, fact: NumberedFact | None) -> str | None:

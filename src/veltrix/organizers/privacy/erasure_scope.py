@@ -68,29 +68,29 @@ class ErasureScopes:
         presences = [await find_presence(self._queries, cached_event, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
         for contact in await self._related.of(buyer) if buyer else ():
-            other = await self._event_cache.find(contact.registration.event)
-            (person,) = await decrypt_payloads(self._vault, other.event.id, [contact.box])
+            other_event = await self._event_cache.find(contact.registration.event)
+            (person,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
             if person is None or not person.email:
-                presences.append(await find_presence(self._queries, other, contact.person))
+                presences.append(await find_presence(self._queries, other_event, contact.person))
         return await self._build_scope(api_key, None, *presences)
 
     async def _build_scope(
         self, api_key: ApiKey, email: str | None, requested: Presence, *others: Presence
     ) -> ErasureScope:
-        visible, readable, inaccessible = [requested], list[CachedEvent](), 0
+        visible, readable_events, inaccessible_count = [requested], list[CachedEvent](), 0
         for presence in others:
             is_readable = bool(presence.guest_in or await self._vault.keys(presence.all_keys))
             if not api_key.sees(presence.cached_event.event.id):
-                inaccessible += is_readable
+                inaccessible_count += is_readable
                 continue
             visible.append(presence)
             if is_readable:
-                readable.append(presence.cached_event)
-        earlier = {address for presence in visible for address in await self._earlier_emails(presence)}
+                readable_events.append(presence.cached_event)
+        earlier_emails = {address for presence in visible for address in await self._earlier_emails(presence)}
         subject = DataSubject(
-            requested.cached_event.event.organizer, email, visible, earlier_emails=sorted(earlier)
+            requested.cached_event.event.organizer, email, visible, earlier_emails=sorted(earlier_emails)
         )
-        return ErasureScope(subject, readable, inaccessible)
+        return ErasureScope(subject, readable_events, inaccessible_count)
 
     async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[Presence]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
@@ -101,16 +101,18 @@ class ErasureScopes:
         ):
             if registration.person != requested.person:
                 requested.guest_in.append(registration)
-        presences, queue, followed = {event: requested}, list(_purchases(requested)), set[tuple[str, str]]()
+        presences, queue, visited = {event: requested}, list(_purchases(requested)), set[tuple[str, str]]()
         for buyer in queue:
-            if (buyer.registration.id, buyer.order) in followed:
+            if (buyer.registration.id, buyer.order) in visited:
                 continue
             for contact in await self._related.of(buyer):
                 registration = contact.registration
-                followed.add((registration.id, contact.order))
+                visited.add((registration.id, contact.order))
                 if (presence := presences.get(registration.event)) is None:
-                    other = await self._event_cache.find(registration.event)
-                    presence = await find_presence(self._queries, other, other.hashes.person(email))
+                    other_event = await self._event_cache.find(registration.event)
+                    presence = await find_presence(
+                        self._queries, other_event, other_event.hashes.person(email)
+                    )
                     presences[registration.event] = presence
                     queue += _purchases(presence)
                 if registration.person != presence.person:
@@ -133,10 +135,10 @@ class ErasureScopes:
 
 def _purchases(presence: Presence) -> Iterator[BuyerContact]:
     """The person's own orders, and those of the contacts who registered them."""
-    own = [
+    own_purchases = [
         buyer_in(registration, order)
         for registration in presence.registrations
         for order in orders_of_person(registration, presence.person)
     ]
-    hosts = [buyer_in(registration, order_of(registration)) for registration in presence.guest_in]
-    return (buyer for buyer in (*own, *hosts) if buyer is not None)
+    guest_purchases = [buyer_in(registration, order_of(registration)) for registration in presence.guest_in]
+    return (buyer for buyer in (*own_purchases, *guest_purchases) if buyer is not None)

@@ -110,7 +110,6 @@ class _KeySearch:
 
     @property
     def person(self) -> str:
-        """The hash to erase."""
         return self._separate_hash if self._hash_is_shared else self._usual_hash
 
     @property
@@ -144,12 +143,12 @@ class _KeySearch:
             return
         is_other_person = has_usual_hash and self._email in stored_email_forms(data.email)[1:]
         self._hash_is_shared = self._hash_is_shared or is_other_person
-        whole = self._matches(data.email) or (has_usual_hash and not is_other_person)
-        if whole or any(
+        is_own_data = self._matches(data.email) or (has_usual_hash and not is_other_person)
+        if is_own_data or any(
             attendee is not None and self._matches(attendee.email) for attendee in data.attendees
         ):
             usages = self._under_usual_hash if has_usual_hash else self._under_other_hashes
-            usages.setdefault(key_id, _KeyUsage(key_id, command, whole))
+            usages.setdefault(key_id, _KeyUsage(key_id, command, is_own_data))
 
 
 class ErasureOperations:
@@ -203,11 +202,15 @@ class ErasureOperations:
                 trace, gateway = request.trace, self._submitter.gateway
                 hashes = await self._attribute_keys([*scope.readable, cached_event], email, trace, rotations)
                 envelope.body = await self._build_erasure_command(cached_event, hashes[cached_event.event.id])
-                # The named event comes last: after a failure, the person can still be found there.
-                for other in scope.readable:
-                    related = self._envelope(identity, other, other.hashes.person(email))
-                    related.body = await self._build_erasure_command(other, hashes[other.event.id])
-                    await gateway.append_and_wait(related, other.partition, gateway.wait_default_s, trace)
+                # Erase the requested event last, so that a retry can still find the person there.
+                for other_event in scope.readable:
+                    other_envelope = self._envelope(identity, other_event, other_event.hashes.person(email))
+                    other_envelope.body = await self._build_erasure_command(
+                        other_event, hashes[other_event.event.id]
+                    )
+                    await gateway.append_and_wait(
+                        other_envelope, other_event.partition, gateway.wait_default_s, trace
+                    )
             response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         return await self._finish(scope, response)
 
@@ -284,7 +287,9 @@ class ErasureOperations:
 
         Used after a restore.
         """
-        unrestricted_key = ApiKey("", cached_event.event.organizer, frozenset(), "", 0)
+        unrestricted_key = ApiKey(
+            id="", organizer=cached_event.event.organizer, scopes=frozenset(), secret_hash="", created_ms=0
+        )
         return {
             email: (await self._scopes.find(unrestricted_key, cached_event, email)).subject
             for email in {canonical_email(address) or address for address in addresses}
@@ -296,7 +301,7 @@ class ErasureOperations:
         for email, subject in (await self.subjects_of(cached_event, erasure, addresses)).items():
             await self.erase_in_stores(subject)
             async with AsyncExitStack() as rotations:
-                hashes = await self._attribute_keys([cached_event], email, "", rotations)
+                hashes = await self._attribute_keys([cached_event], email, trace="", rotations=rotations)
                 command = ErasePerson(hashes[cached_event.event.id])
                 await self._commands.submit_named(cached_event, command, erasure.id, "repeat")
 
@@ -308,8 +313,12 @@ class ErasureOperations:
         """Build the erasure command, which also withdraws the person's applications if the rules support
         that.
         """
-        applied = Filter(cached_event.event.id, frozenset({RegistrationStatus.APPLIED}), person=person)
-        applications = await self._ports.queries.registrations(applied, -1, limits.ENTRIES_PER_ERASURE)
+        application_filter = Filter(
+            cached_event.event.id, frozenset({RegistrationStatus.APPLIED}), person=person
+        )
+        applications = await self._ports.queries.registrations(
+            application_filter, after=-1, limit=limits.ENTRIES_PER_ERASURE
+        )
         if applications and await self._submitter.gateway.has_rules(
             cached_event.partition, Since.ERASURE_WITHDRAWS_APPLICATIONS
         ):
@@ -346,18 +355,23 @@ class ErasureOperations:
         return hashes
 
     async def _attribute_in_event(
-        self, cached_event: CachedEvent, search: _KeySearch, first: int, trace: str, rotations: AsyncExitStack
+        self,
+        cached_event: CachedEvent,
+        search: _KeySearch,
+        searched_until: int,
+        trace: str,
+        rotations: AsyncExitStack,
     ) -> str:
-        """Attribute the keys in one event, whose log was searched up to `first`, and return the hash to
-        erase.
+        """Attribute the keys in one event, and return the hash to erase.
 
-        If the person was registered by a contact, the contact's data is first re-encrypted without them.
+        The search of the log continues at offset `searched_until`. If the person was registered by a contact,
+        the contact's data is first re-encrypted without them.
         """
         for _ in range(_ATTEMPTS):
             _, end = await self._ports.log.bounds(cached_event.partition)
-            await self._search(cached_event.partition, first, end, {cached_event.event.id: search})
+            await self._search(cached_event.partition, searched_until, end, {cached_event.event.id: search})
             await self._search_corrected(cached_event.event.id, search)
-            first = end
+            searched_until = end
             if not search.keys_to_attribute:
                 return search.person
             await self._commands.wait_until_decided(cached_event.partition, end)
@@ -382,8 +396,8 @@ class ErasureOperations:
         async for batch in stored_payloads(self._ports, partition, searches, first, end):
             for event in dict.fromkeys(payload.event for payload in batch):
                 payloads = [payload for payload in batch if payload.event == event]
-                boxes = [payload.box for payload in payloads]
-                decrypted = await decrypt_payloads(self._ports.vault, event, boxes)
+                ciphertexts = [payload.box for payload in payloads]
+                decrypted = await decrypt_payloads(self._ports.vault, event, ciphertexts)
                 for payload, data in zip(payloads, decrypted, strict=True):
                     searches[event].add(payload, data)
 
@@ -391,9 +405,9 @@ class ErasureOperations:
         """Find the data of registrations from before their address was corrected to the person's."""
         queries = self._ports.queries
         async for contact in earlier_contacts(queries, event, search.person):
-            async for earlier, _ in history_of(queries, event, contact.person):
-                if earlier.subject == contact.registration.id:
-                    search.add_corrected(earlier)
+            async for decision, _ in history_of(queries, event, contact.person):
+                if decision.subject == contact.registration.id:
+                    search.add_corrected(decision)
 
     async def _registration_of(self, command: str) -> str:
         decided = await self._ports.queries.decision(command)
@@ -435,22 +449,24 @@ class ErasureOperations:
             (UNSET, registration.person, registration.box),
             *((former.order, former.person, former.box) for former in registration.former_holders or ()),
         ]
-        for order, owner, box in owners:
-            usage = usages.get(box.key_id)
+        for order, owner, payload in owners:
+            usage = usages.get(payload.key_id)
             if usage is None or (usage.whole and order is not UNSET):
                 continue
-            (data,) = await decrypt_payloads(self._ports.vault, cached_event.event.id, [box])
+            (data,) = await decrypt_payloads(self._ports.vault, cached_event.event.id, [payload])
             if data is None:
                 continue
-            remaining = (
-                Person("", "", data.locale) if usage.whole else _without_attendee(data, search.matches)
+            remaining_data = (
+                Person(name="", email="", locale=data.locale)
+                if usage.whole
+                else _without_attendee(data, search.matches)
             )
             # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
             key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-            identity = system_command_id(cached_event, registration.id, key_id)
+            command_id = system_command_id(cached_event, registration.id, key_id)
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)
             encrypted = encrypt_person(
-                remaining, key, nonce, cached_event.event.id, identity, key_id, box.form_version
+                remaining_data, key, nonce, cached_event.event.id, command_id, key_id, payload.form_version
             )
             return RemoveAttendee(
                 registration.id, search.person if usage.whole else owner, encrypted, order=order

@@ -41,7 +41,7 @@ class _OldKeys:
 
 @dataclass(frozen=True, slots=True)
 class KeyRotation:
-    """Rotates the keys of the record types in `kinds`. Notes are excluded, so they become unreadable."""
+    """Rotates the keys of `record_types`. Notes are deliberately excluded, so they become unreadable."""
 
     ports: Ports
     submitter: CommandSubmitter
@@ -59,8 +59,8 @@ class KeyRotation:
         if not secrets:
             yield
             return
-        old = _OldKeys(cached_event, old_keys, secrets)
-        await self._reencrypt_records(old)
+        retired_keys = _OldKeys(cached_event, old_keys, secrets)
+        await self._reencrypt_records(retired_keys)
         yield
         # Wait until the processing service has destroyed the old keys. A timeout is not an error: the erasure
         # has already been accepted, and the keys will be destroyed later.
@@ -68,42 +68,47 @@ class KeyRotation:
             async with asyncio.timeout(limits.WAIT_DEFAULT_S):
                 while await self.ports.vault.existing(list(secrets)):  # noqa: ASYNC110 - another process
                     await asyncio.sleep(limits.KEYS_DESTROYED_POLL_S)
-        await self._reencrypt_records(old)
+        await self._reencrypt_records(retired_keys)
 
-    async def _reencrypt_records(self, old: _OldKeys) -> None:
+    async def _reencrypt_records(self, retired_keys: _OldKeys) -> None:
         """Re-encrypt the affected records in all the organizer's events, because a bank account follows a
         payment that is moved to another event.
         """
-        for kind in self.kinds:
-            async for record in kind.store.scan(old.cached_event.event.organizer):
-                await self._reencrypt_record(kind, record, old)
+        for record_type in self.kinds:
+            async for record in record_type.store.scan(retired_keys.cached_event.event.organizer):
+                await self._reencrypt_record(record_type, record, retired_keys)
 
     async def _reencrypt_record(
-        self, kind: PersonalRecords[Any], record: Record[Any] | None, old: _OldKeys
+        self, record_type: PersonalRecords[Any], record: Record[Any] | None, retired_keys: _OldKeys
     ) -> None:
         """Re-encrypt one record, and retry if it was changed concurrently."""
         while record is not None:
             successors = {
                 key_id: successor
-                for key_id in kind.key_ids(record)
-                if key_id in old.secrets and (successor := await self._successor(key_id, old))
+                for key_id in record_type.key_ids(record)
+                if key_id in retired_keys.secrets
+                and (successor := await self._successor(key_id, retired_keys))
             }
             if not successors:
                 return
-            secrets = {key_id: old.secrets[key_id] for key_id in successors}
-            if await kind.replace_keys(record, successors, self.ports.vault, self.ports.entropy, secrets):
+            secrets = {key_id: retired_keys.secrets[key_id] for key_id in successors}
+            if await record_type.replace_keys(
+                record, successors, self.ports.vault, self.ports.entropy, secrets
+            ):
                 return
-            record = await kind.store.get(record.document.organizer, record.id)
+            record = await record_type.store.get(record.document.organizer, record.id)
 
-    async def _successor(self, key_id: str, old: _OldKeys) -> str | None:
+    async def _successor(self, key_id: str, retired_keys: _OldKeys) -> str | None:
         """Return the id of the key that replaces `key_id`, creating a key if necessary, or None."""
-        if key_id not in old.successors:
-            decided = await self.ports.queries.decision(old.commands[key_id])
+        if key_id not in retired_keys.successors:
+            decided = await self.ports.queries.decision(retired_keys.commands[key_id])
             if decided is None:
                 return None
             current = await self._current_key(decided[0])
-            old.successors[key_id] = current or await self._create_key(old.cached_event, decided[0])
-        return old.successors[key_id]
+            retired_keys.successors[key_id] = current or await self._create_key(
+                retired_keys.cached_event, decided[0]
+            )
+        return retired_keys.successors[key_id]
 
     async def _create_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
         """Create a key for a person whose data is no longer in any registration.
@@ -142,7 +147,7 @@ class KeyRotation:
         for holder in holders:
             if holder.person == owner:
                 return holder.box.key_id
-            async for earlier in earlier_contacts(queries, registration.event, holder.person):
-                if (earlier.person, earlier.registration.id) == (owner, registration.id):
+            async for previous_contact in earlier_contacts(queries, registration.event, holder.person):
+                if (previous_contact.person, previous_contact.registration.id) == (owner, registration.id):
                     return holder.box.key_id
         return None

@@ -2,7 +2,7 @@
 
 The command log has all versions. Where a log was lost, the only remaining copies are in the facts, the
 changes that the ledger database recorded for each command. Invoices are left out, because the law requires
-them to be kept.
+them to be kept. Stored commands and tickets have their encrypted payload in the field `box`.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from veltrix.web.problems import Problem
 
 
 class StoredPayload(NamedTuple):
-    """An encrypted payload (`box`) and the keyed hash of its owner's address (`person`).
+    """An encrypted payload and the keyed hash of its owner's address (`person`).
 
-    `is_guest` marks the data of a single ticket's attendee, whose key no decision lists.
+    `is_guest` marks the data of a single ticket's attendee. The ledger's decisions do not record such keys.
     """
 
     event: str
@@ -79,17 +79,19 @@ async def _payloads_in_facts(
 ) -> AsyncIterator[list[StoredPayload]]:
     """Yield each payload from the first fact that contains it, because that fact has its original owner."""
     seen_keys = set[str]()
-    async for page in read_pages(partial(ports.queries.facts, partition), 0, lambda numbered: numbered.seq):
+    async for page in read_pages(
+        partial(ports.queries.facts, partition), 0, lambda numbered_fact: numbered_fact.seq
+    ):
         if page[0].offset >= end:
             return
         payloads = []
-        for numbered in page:
-            registration = numbered.fact.registration
-            if registration is None or registration.event not in events or numbered.offset >= end:
+        for numbered_fact in page:
+            registration = numbered_fact.fact.registration
+            if registration is None or registration.event not in events or numbered_fact.offset >= end:
                 continue
-            for box, person in payloads_of(registration):
-                if person is not None and box.key_id not in seen_keys:
-                    seen_keys.add(box.key_id)
-                    is_guest = any(ticket.box is box for ticket in registration.seats)
-                    payloads.append(StoredPayload(registration.event, box, person, is_guest))
+            for encrypted, person in payloads_of(registration):
+                if person is not None and encrypted.key_id not in seen_keys:
+                    seen_keys.add(encrypted.key_id)
+                    is_guest = any(ticket.box is encrypted for ticket in registration.seats)
+                    payloads.append(StoredPayload(registration.event, encrypted, person, is_guest))
         yield payloads

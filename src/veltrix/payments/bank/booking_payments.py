@@ -36,34 +36,39 @@ class BookingTransferAllocator:
         If the API key cannot see all of them, only this registration is returned.
         """
         order = await self._actions.dates.order_occurrences(registration, payer)
-        if all(key.sees(booked.event.id) for booked in (*order.held, *order.transferred)):
+        if all(key.sees(occurrence.event.id) for occurrence in (*order.held, *order.transferred)):
             return order
-        own = [booked for booked in order.held if booked.registration.id == registration.id]
-        return OrderOccurrences(order.order, own, [])
+        this_occurrence = [
+            occurrence for occurrence in order.held if occurrence.registration.id == registration.id
+        ]
+        return OrderOccurrences(order.order, this_occurrence, [])
 
     async def record(
-        self, key: ApiKey, registration: Registration, command: RecordPayment, identity: str
+        self, key: ApiKey, registration: Registration, command: RecordPayment, command_id: str
     ) -> bool:
         """Split a payment among the booking, or return False if it concerns only this registration.
 
-        `identity` is the command id for this registration's share, which prevents duplicates. Raises
-        `Problem`.
+        `command_id` belongs to this registration's share, and prevents duplicates. Raises `Problem`.
         """
         order = await self.order(key, registration, command.payer or "")
-        if all(booked.registration.id == registration.id for booked in (*order.held, *order.transferred)):
+        if all(
+            occurrence.registration.id == registration.id for occurrence in (*order.held, *order.transferred)
+        ):
             return False
         # An earlier attempt has already submitted this payment.
-        if await self._queries.decision(identity) is not None:
+        if await self._queries.decision(command_id) is not None:
             return True
-        is_late = registration.status is RegistrationStatus.CANCELLED and all_cancelled(order.held)
-        if not _due_elsewhere(order, registration) and not is_late:
+        is_after_cancellation = registration.status is RegistrationStatus.CANCELLED and all_cancelled(
+            order.held
+        )
+        if not _due_elsewhere(order, registration) and not is_after_cancellation:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
-            bool(command.accept_less), day=command.day or "", identity=identity,
+            bool(command.accept_less), day=command.day or "", identity=command_id,
             payer=UNSET if order.order == order_of(registration) else order.order,
         )  # fmt: skip
-        await self._actions.pay(key, registration, payment, identity)
+        await self._actions.pay(key, registration, payment, command_id)
         return True
 
 
@@ -78,23 +83,31 @@ def payable_amounts(order: OrderOccurrences, registration: Registration) -> dict
     return due | {registration.id: payable_minor(registration)}
 
 
-def manual_payment_amounts(order: OrderOccurrences, addressed: BookedOccurrence) -> set[int]:
+def manual_payment_amounts(order: OrderOccurrences, referenced: BookedOccurrence) -> set[int]:
     """The amounts of the order's payments that were recorded by hand."""
-    occurrences = {booked.registration.id: booked for booked in (addressed, *order.held, *order.transferred)}
-    amounts, old_shares = Counter[str](), list[PaymentLine]()
-    for booked in occurrences.values():
-        for line in filter(_is_manual, booked.statement.payments):
+    occurrences = {
+        occurrence.registration.id: occurrence for occurrence in (referenced, *order.held, *order.transferred)
+    }
+    amounts, legacy_shares = Counter[str](), list[PaymentLine]()
+    for occurrence in occurrences.values():
+        for line in filter(_is_manual, occurrence.statement.payments):
             # Shares recorded by older releases have no common payment id, so their totals must be guessed.
-            if len(occurrences) > 1 and is_converted(booked.registration, line.payment):
-                old_shares.append(line)
+            if len(occurrences) > 1 and is_converted(occurrence.registration, line.payment):
+                legacy_shares.append(line)
             else:
                 amounts[line.payment.id] += line.held_minor
-    return {*amounts.values(), *possible_amounts(old_shares)}
+    return {*amounts.values(), *possible_amounts(legacy_shares)}
 
 
 def _due_elsewhere(order: OrderOccurrences, registration: Registration) -> dict[str, int]:
-    due = {booked.registration.id: booked.payable_minor for booked in order.held} | order.transferred_due()
-    return {key: minor for key, minor in due.items() if minor and key != registration.id}
+    due = {
+        occurrence.registration.id: occurrence.payable_minor for occurrence in order.held
+    } | order.transferred_due()
+    return {
+        registration_id: due_minor
+        for registration_id, due_minor in due.items()
+        if due_minor and registration_id != registration.id
+    }
 
 
 def _is_manual(line: PaymentLine) -> bool:

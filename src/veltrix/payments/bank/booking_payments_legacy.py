@@ -23,4 +23,8 @@ def possible_amounts(shares: Iterable[PaymentLine]) -> set[int]:
             runs.append([])
         runs[-1].append(share.held_minor)
         last_ms = share.payment.at_ms
-    return {last - first for run in runs for first, last in combinations(accumulate(run, initial=0), 2)}
+    return {
+        end_total - start_total
+        for run in runs
+        for start_total, end_total in combinations(accumulate(run, initial=0), 2)
+    }

@@ -40,25 +40,25 @@ class Debtor:
 
 def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
     """Split an amount among registrations, each given with its amount due. The first gets the remainder."""
-    parts, left_minor = [], amount_minor
+    parts, remaining_minor = [], amount_minor
     for registration, due_minor in due:
-        part_minor = min(left_minor, due_minor)
+        part_minor = min(remaining_minor, due_minor)
         parts.append(Part(registration, part_minor))
-        left_minor -= part_minor
-    if parts and left_minor:
-        parts[0] = Part(parts[0].registration, parts[0].amount_minor + left_minor)
+        remaining_minor -= part_minor
+    if parts and remaining_minor:
+        parts[0] = Part(parts[0].registration, parts[0].amount_minor + remaining_minor)
     return tuple(part for part in parts if part.amount_minor)
 
 
-def still_suggested(by: str, parts: Sequence[Part], debts: Mapping[str, int]) -> list[Part]:
+def still_suggested(matched_by: str, parts: Sequence[Part], debts: Mapping[str, int]) -> list[Part]:
     """Return the suggested parts if they still apply, given the amounts due by registration in `debts`.
 
     A match by name or amount lapses when the amount is no longer due.
     """
     due = [debts[part.registration] for part in parts]
-    if by == "amount" and due != [part.amount_minor for part in parts]:
+    if matched_by == "amount" and due != [part.amount_minor for part in parts]:
         return []
-    return list(parts) if by == "reference" or any(due) else []
+    return list(parts) if matched_by == "reference" or any(due) else []
 
 
 class DebtorIndex:
@@ -82,14 +82,16 @@ class DebtorIndex:
         """Suggest the debtors whose invoice number or name is in the text, or else the only debtor or pair
         of debtors that owes exactly this amount.
         """
-        if invoiced := self._find_by_invoice_number(text):
-            return _suggestion(amount_minor, invoiced, "name")
+        if invoice_matches := self._find_by_invoice_number(text):
+            return _suggestion(amount_minor, invoice_matches, "name")
         words = set(phonetic_key(text).split())
-        named = [debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.words <= words]
-        if named:
-            named.sort(key=lambda debtor: debtor.registration.decided_ms)
-            exact = [debtor for debtor in named if debtor.owes_minor == amount_minor]
-            return _suggestion(amount_minor, exact or named, "name")
+        name_matches = [
+            debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.words <= words
+        ]
+        if name_matches:
+            name_matches.sort(key=lambda debtor: debtor.registration.decided_ms)
+            exact_matches = [debtor for debtor in name_matches if debtor.owes_minor == amount_minor]
+            return _suggestion(amount_minor, exact_matches or name_matches, "name")
         if amount_minor in self._by_amount:
             same_amount = self._by_amount[amount_minor]
             return _suggestion(amount_minor, same_amount if len(same_amount) == 1 else [], "amount")
@@ -105,12 +107,15 @@ class DebtorIndex:
         debtors = dict[str, Debtor]()
         for match in _NUMBER.finditer(text) if self._by_invoice else ():
             # Try each way to split the digits into the end of a prefix and an invoice number.
-            before, digits = _alphanumeric(text[: match.start()]), match[0]
+            preceding_text, digits = _alphanumeric(text[: match.start()]), match[0]
             candidates = (
-                ((before + digits[:-count])[-length:] if length else "", int(digits[-count:]))
-                for count in _INVOICE_DIGITS
-                for length in self._prefix_lengths
-                if count == len(digits) or (count < len(digits) and length)
+                (
+                    (preceding_text + digits[:-number_length])[-prefix_length:] if prefix_length else "",
+                    int(digits[-number_length:]),
+                )
+                for number_length in _INVOICE_DIGITS
+                for prefix_length in self._prefix_lengths
+                if number_length == len(digits) or (number_length < len(digits) and prefix_length)
             )
             for debtor in next(filter(None, map(self._by_invoice.get, candidates)), ()):
                 debtors[debtor.registration.id] = debtor
@@ -133,11 +138,11 @@ class DebtorIndex:
         return pair
 
 
-def _suggestion(amount_minor: int, debtors: Sequence[Debtor], by: str) -> MatchSuggestion:
+def _suggestion(amount_minor: int, debtors: Sequence[Debtor], matched_by: str) -> MatchSuggestion:
     if not debtors:
         return MatchSuggestion()
     due = [(debtor.registration.id, debtor.owes_minor) for debtor in debtors]
-    return MatchSuggestion(split_amount(amount_minor, due), by, debtors[0].registration.event)
+    return MatchSuggestion(split_amount(amount_minor, due), matched_by, debtors[0].registration.event)
 
 
 def _alphanumeric(text: str) -> str:

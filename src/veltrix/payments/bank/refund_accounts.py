@@ -71,8 +71,9 @@ class RefundRoute(NamedTuple):
 
     @property
     def has_unknown_payer(self) -> bool:
-        """Whether the real payer is an unrecorded previous holder, for whom `payer` names the current
-        holder.
+        """Whether the payment came from a previous holder who was not recorded.
+
+        `payer` is then the current holder.
         """
         return self.payer.contact.order != self.line.payment.payer
 
@@ -166,20 +167,27 @@ class RefundAccounts:
     ) -> RefundAccountView:
         if not routes:
             (payer,) = await self._payers(occurrences[0].event, [contact])
-            return RefundAccountView(payer.account_for(payer.paid_from), [], False, False)
+            return RefundAccountView(
+                payer.account_for(payer.paid_from), destinations=[], is_needed=False, is_fixed=False
+            )
         refundable = [route for route in routes if route.line.refundable_minor]
         if not refundable:
-            held = _by_account((route, route.line.held_minor) for route in routes)
-            return RefundAccountView(held[0].account, held, False, False)
+            paid_destinations = _by_account((route, route.line.held_minor) for route in routes)
+            return RefundAccountView(
+                paid_destinations[0].account, paid_destinations, is_needed=False, is_fixed=False
+            )
         pending = await self._files.pending_entries(occurrences)
-        outside_files = _by_account(
+        unfiled_destinations = _by_account(
             (route, route.line.refundable_minor - route.line.sending_minor)
             for route in refundable
             if not _is_in_file(route, pending[route.line.registration])
         )
-        destinations = [*await self._in_files(refundable, pending), *outside_files]
+        destinations = [*await self._in_files(refundable, pending), *unfiled_destinations]
         return RefundAccountView(
-            destinations[0].account if destinations else None, destinations, True, not outside_files
+            destinations[0].account if destinations else None,
+            destinations,
+            is_needed=True,
+            is_fixed=not unfiled_destinations,
         )
 
     async def _in_files(
@@ -190,19 +198,23 @@ class RefundAccounts:
         for registration, items in pending.items():
             registration_routes = [route for route in routes if route.line.registration == registration]
             for item in items:
-                if included := [route for route in registration_routes if entries_with(route.line, [item])]:
-                    transfers.setdefault((item.file.id, item.entry.transfer_key), []).append((item, included))
+                if entry_routes := [
+                    route for route in registration_routes if entries_with(route.line, [item])
+                ]:
+                    transfers.setdefault((item.file.id, item.entry.transfer_key), []).append(
+                        (item, entry_routes)
+                    )
         first_entries = [parts[0][0] for parts in transfers.values()]
         return [
             RefundDestination(
                 account,
                 sum(item.entry.amount_minor for item, _ in parts),
-                other_accounts(account, (route for _, included in parts for route in included)),
-                is_other_account(account, [route for _, included in parts for route in included]),
-                first.file.id,
-                account is None or await self.is_account_outdated(first.entry),
+                other_accounts(account, (route for _, entry_routes in parts for route in entry_routes)),
+                is_other_account(account, [route for _, entry_routes in parts for route in entry_routes]),
+                first_entry.file.id,
+                account is None or await self.is_account_outdated(first_entry.entry),
             )
-            for first, parts, account in zip(
+            for first_entry, parts, account in zip(
                 first_entries, transfers.values(), await self.accounts_in_files(first_entries), strict=True
             )
         ]
@@ -263,9 +275,13 @@ class RefundAccounts:
             return None
         orders = buyer_orders(registration)
         event = (await self._event_cache.find(registration.event)).event
-        payers = {payment.reference: payment.payer for payment in registration.account.payments}
-        paying = await self._paying_accounts(event, payers.keys() - {""})
-        owners = {payers[reference] for reference, other in paying.items() if other.iban == account.iban}
+        payer_by_reference = {payment.reference: payment.payer for payment in registration.account.payments}
+        account_by_reference = await self._paying_accounts(event, payer_by_reference.keys() - {""})
+        owners = {
+            payer_by_reference[reference]
+            for reference, other in account_by_reference.items()
+            if other.iban == account.iban
+        }
         if not owners:
             contacts = [await find_buyer(self._queries, registration, order) for order in orders]
             owners = {
@@ -307,15 +323,17 @@ class RefundAccounts:
             return []
         event = occurrences[0].event
         payers = await self._payers(event, [contact for _, contact in lines])
-        paying = await self._paying_accounts(event, {line.payment.reference for line, _ in lines} - {""})
+        account_by_reference = await self._paying_accounts(
+            event, {line.payment.reference for line, _ in lines} - {""}
+        )
         paying_account_by_order = {
-            contact.order: paying[line.payment.reference]
+            contact.order: account_by_reference[line.payment.reference]
             for line, contact in lines
-            if line.payment.reference in paying and contact.order == line.payment.payer
+            if line.payment.reference in account_by_reference and contact.order == line.payment.payer
         }
         routes = []
         for (line, contact), payer in zip(lines, payers, strict=True):
-            paid_from = paying.get(line.payment.reference)
+            paid_from = account_by_reference.get(line.payment.reference)
             if contact.order == line.payment.payer:
                 paid_from = paid_from or payer.paid_from or paying_account_by_order.get(contact.order)
                 if paid_from and payer.person and not is_sepa_name(paid_from.holder):
@@ -351,7 +369,7 @@ class RefundAccounts:
     async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
         """The buyer of an order; the present holder if they are not known."""
         contact = await find_buyer(self._queries, registration, order)
-        return contact or await self._buyer(registration, "")
+        return contact or await self._buyer(registration, order="")
 
     async def accounts_in_files(self, entries: Sequence[PendingEntry]) -> list[BankAccount | None]:
         """The account of each entry; None if its payer was erased."""
@@ -394,24 +412,26 @@ class RefundAccounts:
     async def _payers(self, event: Event, contacts: Sequence[BuyerContact]) -> list[Payer]:
         organizer, people = event.organizer, dict[str, Person | None]()
         for event_id in dict.fromkeys(contact.registration.event for contact in contacts):
-            boxes = {
+            payloads = {
                 contact.box.key_id: contact.box
                 for contact in contacts
                 if contact.registration.event == event_id
             }
             people.update(
-                zip(boxes, await decrypt_payloads(self._vault, event_id, [*boxes.values()]), strict=True)
+                zip(
+                    payloads, await decrypt_payloads(self._vault, event_id, [*payloads.values()]), strict=True
+                )
             )
-        by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
+        entered_by_order = await self._accounts.entered(organizer, {contact.order for contact in contacts})
         holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
         payers = []
         for contact, stored in zip(
             contacts, await self._accounts.of_registrations(organizer, holders), strict=True
         ):
-            person, entered = people[contact.box.key_id], by_order.get(contact.order)
+            person, entered = people[contact.box.key_id], entered_by_order.get(contact.order)
             paid_from = await self._unless_own(event, stored.paid_from)
             if person is None:
-                payers.append(Payer(contact, None, None, None))
+                payers.append(Payer(contact, person=None, entered=None, paid_from=None))
             elif entered is not None and not entered.in_registrations:
                 # An account that was entered under another e-mail address may be a stranger's.
                 account = entered.account if same_email(entered.email, person.email) else None
@@ -419,8 +439,11 @@ class RefundAccounts:
             else:
                 is_corrected = contact.holder != version_when_held(contact)
                 payers.append(Payer(contact, person, None if is_corrected else stored.entered, paid_from))
-        returned = await self._accounts.returned(organizer, {contact.order for contact in contacts})
-        return [payer._replace(returned=returned.get(payer.contact.order, frozenset())) for payer in payers]
+        returned_by_order = await self._accounts.returned(organizer, {contact.order for contact in contacts})
+        return [
+            payer._replace(returned=returned_by_order.get(payer.contact.order, frozenset()))
+            for payer in payers
+        ]
 
     async def _may_roll_back(self, registration: Registration) -> bool:
         """Whether a rollback to a release without the payment journal is still possible.
