@@ -175,19 +175,19 @@ class FactChange(NamedTuple):
     detail: Invoice | Refund | None = None
 
 
-def changes_of(numbered: NumberedFact) -> list[FactChange]:
+def changes_of(numbered_fact: NumberedFact) -> list[FactChange]:
     """Return the changes derived from a fact.
 
     Queued webhooks refer to a change by its position in this list, so new kinds must be appended.
     """
-    fact, registration = numbered.fact, numbered.fact.registration
+    fact, registration = numbered_fact.fact, numbered_fact.fact.registration
     if registration is None:
         spec = None if fact.event_after is None else fact.event_after.spec
-        is_silent = fact.kind in (FactKind.EVENT_REMINDED, FactKind.EVENT_RESTORED)
-        if spec is None or spec.series is None or spec.sells_passes or is_silent:
+        sends_no_webhook = fact.kind in (FactKind.EVENT_REMINDED, FactKind.EVENT_RESTORED)
+        if spec is None or spec.series is None or spec.sells_passes or sends_no_webhook:
             return []
         return [FactChange(ChangeKind.OCCURRENCE_CHANGED, spec.series.id)]
-    changes = [] if registration.account is UNSET else [*_refunds(numbered, registration.account)]
+    changes = [] if registration.account is UNSET else [*_refunds(numbered_fact, registration.account)]
     for invoice in registration.invoices or ():
         # Only documents issued by this change count, not copies that came with a transferred ticket.
         if invoice.version == registration.version and not invoice.received:
@@ -202,16 +202,16 @@ def invitation_subject(event: str, number: int) -> str:
     return f"{event}/{number}"
 
 
-def _refunds(numbered: NumberedFact, account: Account) -> Iterator[FactChange]:
-    """Yield the refund that this fact completed or failed, which is always the last of its account.
+def _refunds(numbered_fact: NumberedFact, account: Account) -> Iterator[FactChange]:
+    """Yield a change if this fact completed or failed a refund, which is always the last of its account.
 
-    The refund's time is checked too, because some reasons have other uses and test mode has no journal
-    entries.
+    The fact's reason alone is not enough, because other changes use some of the same reasons. Where no
+    journal entry shows the refund (test mode has none), the refund's time must equal the fact's.
     """
     if not account.refunds:
         return
-    fact, refund = numbered.fact, account.refunds[-1]
-    has_just_ended = refund.at_ms == numbered.log_time_ms
+    fact, refund = numbered_fact.fact, account.refunds[-1]
+    has_just_ended = refund.at_ms == numbered_fact.log_time_ms
     if refund.status is RefundStatus.FAILED:
         if fact.reason == REFUND_FAILED or (fact.reason == REFUND_PROGRESS and has_just_ended):
             yield FactChange(ChangeKind.REFUND_FAILED, refund.id, refund)
@@ -224,13 +224,13 @@ def _refunds(numbered: NumberedFact, account: Account) -> Iterator[FactChange]:
             yield FactChange(ChangeKind.REFUND_SENT, refund.id, refund)
 
 
-def encode_fact_change(numbered: NumberedFact, position: int, base_url: str) -> bytes:
+def encode_fact_change(numbered_fact: NumberedFact, position: int, base_url: str) -> bytes:
     """Encode the webhook body for the change at the 1-based `position` in `changes_of(numbered)`."""
-    change, fact = changes_of(numbered)[position - 1], public_fact(numbered, base_url)
-    registration = numbered.fact.registration
+    change, fact = changes_of(numbered_fact)[position - 1], public_fact(numbered_fact, base_url)
+    registration = numbered_fact.fact.registration
     data = ChangeData(fact.data.organizer, fact.data.event, fact.data.registration, fact.data.event_after)
     if registration is None:
-        data.series, data.reason = change.subject, numbered.fact.kind.value
+        data.series, data.reason = change.subject, numbered_fact.fact.kind.value
     elif isinstance(change.detail, Invoice):
         data.invoice = _public_invoice(registration, change.detail, base_url)
     elif isinstance(change.detail, Refund):

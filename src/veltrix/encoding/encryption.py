@@ -80,7 +80,7 @@ class Person(msgspec.Struct, omit_defaults=True):
     `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
     attendee. After a rebooking, `instead_of` is the original occurrence and `entry` the calendar entry that
     moves to this one. `decline_note` is what the organizer wrote when declining the application.
-    `combined` is the hash of a mailbox that was beyond its limit, and got a combined mail instead.
+    `combined` is the hash of a mailbox that exceeded its mail limit and got one combined mail instead.
     """
 
     name: str
@@ -129,11 +129,11 @@ _decoder = msgspec.json.Decoder(Person)
 
 
 def encrypt_person(
-    person: Person, key: bytes, nonce: bytes, event: str, command: str, key_id: str, form: int
+    person: Person, key: bytes, nonce: bytes, event: str, command: str, key_id: str, form_version: int
 ) -> EncryptedPayload:
     """Encrypt the personal data of a command. Each key is used only once, and the nonce is random
     nevertheless."""
-    return encrypt_content(_encoder.encode(person), key, nonce, event, command, key_id, form)
+    return encrypt_content(_encoder.encode(person), key, nonce, event, command, key_id, form_version)
 
 
 def encrypt_content(
@@ -146,32 +146,32 @@ def encrypt_content(
     )
 
 
-def decrypt_payload(box: EncryptedPayload, event: str, key: bytes | None) -> Person | None:
+def decrypt_payload(payload: EncryptedPayload, event: str, key: bytes | None) -> Person | None:
     """Decrypt personal data; None if its key is gone because the person was erased. Raises
     `DecryptionError`."""
-    plaintext = decrypt_content(box, event, key)
+    plaintext = decrypt_content(payload, event, key)
     try:
         return None if plaintext is None else _decoder.decode(plaintext)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise DecryptionError(f"box of key {box.key_id} does not open: {type(error).__name__}") from None
+        raise DecryptionError(f"box of key {payload.key_id} does not open: {type(error).__name__}") from None
 
 
-def decrypt_content(box: EncryptedPayload, event: str, key: bytes | None) -> bytes | None:
+def decrypt_content(payload: EncryptedPayload, event: str, key: bytes | None) -> bytes | None:
     """Decrypt the result of `encrypt_content`; None if its key is gone. Raises `DecryptionError`."""
     if key is None:
         return None
-    encrypted = box.sealed
+    encrypted = payload.sealed
     if len(encrypted) < 1 + NONCE_BYTES + _TAG_BYTES or encrypted[0] != BOX_VERSION:
-        raise DecryptionError(f"box of key {box.key_id} has no known version")
-    aad = _aad(event, box.command, box.key_id, box.form_version)
+        raise DecryptionError(f"box of key {payload.key_id} has no known version")
+    aad = _aad(event, payload.command, payload.key_id, payload.form_version)
     try:
         return AESGCM(key).decrypt(encrypted[1 : 1 + NONCE_BYTES], encrypted[1 + NONCE_BYTES :], aad)
     except InvalidTag as error:
-        raise DecryptionError(f"box of key {box.key_id} does not open: {type(error).__name__}") from None
+        raise DecryptionError(f"box of key {payload.key_id} does not open: {type(error).__name__}") from None
 
 
-def _aad(event: str, command: str, key_id: str, form: int) -> bytes:
-    return f"{event}\0{command}\0{key_id}\0{form}".encode()
+def _aad(event: str, command: str, key_id: str, form_version: int) -> bytes:
+    return f"{event}\0{command}\0{key_id}\0{form_version}".encode()
 
 
 def _fold(text: str) -> str:
@@ -215,8 +215,8 @@ class KeyedHashes:
 
     def access_codes(self, code: str) -> list[str]:
         """All possible hashes of an entered code, the most likely first."""
-        typed = (*code_spellings(code), _fold(code.strip()))  # the last is release 0.1's
-        spellings = dict.fromkeys((*typed, *code_variants(typed[0])))
+        entered_spellings = (*code_spellings(code), _fold(code.strip()))  # `_fold`: as in release 0.1
+        spellings = dict.fromkeys((*entered_spellings, *code_variants(entered_spellings[0])))
         return [_hash(self._code, spelling.encode()) for spelling in spellings]
 
     def encrypt_code(self, code: str) -> bytes:
@@ -245,9 +245,9 @@ class KeyedHashes:
         return _hash(self._request, canonical)
 
 
-def _prefixed_hmac(key: bytes, domain: bytes) -> HMAC:
+def _prefixed_hmac(key: bytes, prefix: bytes) -> HMAC:
     keyed = HMAC(key, SHA256())
-    keyed.update(domain)
+    keyed.update(prefix)
     return keyed
 
 

@@ -38,7 +38,7 @@ def file_name(answer: object) -> str:
 
 
 def safe_name(text: str) -> str:
-    """A text that is valid in the name of a file on every system."""
+    """Return the text without the characters that some operating systems forbid in file names."""
     plain = re.sub(r'[\\/:*?"<>|]', "_", sanitize_line(text.encode(errors="replace").decode()))
     return plain[: limits.ANSWER_FILE_NAME_MAX_CHARS].strip(". ")
 

@@ -80,7 +80,7 @@ def requested_files(form: Form, registration: Registration, data: PersonalData) 
 
 
 def missing_files_text(form: Form, registration: Registration, data: PersonalData, language: str) -> str:
-    """The sentence that asks these people for their required files; empty if none is missing."""
+    """Return the sentence that asks for the missing required files, or "" if none is missing."""
     files = [file for file in requested_files(form, registration, data) if file.is_due]
     labels = ", ".join(dict.fromkeys(file.question.label.best(language) for file in files))
     words = texts(language, "pages")["question"]

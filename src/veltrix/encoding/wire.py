@@ -138,8 +138,10 @@ _head_decoder = msgspec.json.Decoder(_Head)
 
 
 def without_added_defaults(value: Any) -> Any:
-    """The value for the encoder, without the `ADDED_LATER` fields that have their default. Leaving them out
-    keeps the bytes of earlier releases."""
+    """Convert a value for encoding, omitting the fields marked `ADDED_LATER` that have their default.
+
+    A value that does not use such a field thus encodes to the same bytes as before the field was added.
+    """
     if isinstance(value, tuple):
         return [without_added_defaults(item) for item in value]
     if not dataclasses.is_dataclass(value):
@@ -174,14 +176,14 @@ def _integer_getter(command: type[Command]) -> Callable[[Any], Iterable[int | No
             names.append(f"body.{field.name}")
         elif field.type == "EncryptedPayload":
             names.append(f"body.{field.name}.form_version")
-    numbers = attrgetter(*names)
+    get_integers = attrgetter(*names)
     if command in _WITH_SPEC:
-        return lambda decoded: (*numbers(decoded), *_integers_in(msgspec.to_builtins(decoded.body.spec)))
+        return lambda decoded: (*get_integers(decoded), *_integers_in(msgspec.to_builtins(decoded.body.spec)))
     if command in (LeaveOccurrence, JoinOccurrence):
-        return lambda decoded: (*numbers(decoded), *_integers_in(msgspec.to_builtins(decoded.body)))
+        return lambda decoded: (*get_integers(decoded), *_integers_in(msgspec.to_builtins(decoded.body)))
     if command is Register:
-        return lambda decoded: _with_nested_integers(numbers(decoded), decoded.body)
-    return numbers
+        return lambda decoded: _with_nested_integers(get_integers(decoded), decoded.body)
+    return get_integers
 
 
 def _with_nested_integers(numbers: tuple[int | None, ...], body: Register) -> tuple[int | None, ...]:
@@ -211,8 +213,8 @@ def _string_field_names(command: type[Command]) -> tuple[str, ...]:
 
 def _nested_strings(body: Register) -> Iterator[tuple[str, str]]:
     """The strings in a `Register` command's lists and optional parts, each with the name of its field."""
-    for category in body.categories:
-        yield "categories", category
+    for ticket_type in body.categories:
+        yield "categories", ticket_type
     if body.booking is not msgspec.UNSET:
         yield "booking", body.booking
     if body.visit is not msgspec.UNSET:
@@ -322,8 +324,10 @@ def describe_invalid_value(envelope: Envelope) -> str:
             if text and len(text) > max_chars:
                 return f"{name} has {len(text)} characters; at most {max_chars} are accepted"
     if isinstance(body, Register):
-        is_plain = body.addons is body.guests is body.invoice is body.booking is body.visit is msgspec.UNSET
-        if is_plain and len("".join(body.categories)) <= max_chars:
+        has_no_extras = (
+            body.addons is body.guests is body.invoice is body.booking is body.visit is msgspec.UNSET
+        )
+        if has_no_extras and len("".join(body.categories)) <= max_chars:
             return ""
         for name, nested_text in _nested_strings(body):
             if len(nested_text) > max_chars:
@@ -397,7 +401,7 @@ def _integers_in(value: object) -> Iterator[int]:
 def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
     """Encode a fact as a CloudEvent (structured mode, JSON).
 
-    `registered` is its registration as canonical JSON, if the caller has that already.
+    `encoded_registration` is the fact's registration as canonical JSON, if the caller has that already.
     """
     fact = numbered.fact
     registration = fact.registration

@@ -134,8 +134,8 @@ class AccessCodeOperations:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
         prices, locked = [], locked_ticket_types(cached_event.event.spec)
         for ticket_type in cached_event.event.spec.categories:
-            reserved = ticket_type.hidden or ticket_type.key in locked
-            if code.unlocks((ticket_type.key,)) if reserved else code.opens((ticket_type.key,)):
+            needs_code = ticket_type.hidden or ticket_type.key in locked
+            if code.unlocks((ticket_type.key,)) if needs_code else code.opens((ticket_type.key,)):
                 prices.append(
                     CodePrice(ticket_type.key, Price(price_with(code, ticket_type), ticket_type.currency))
                 )

@@ -109,9 +109,9 @@ class DrawWorker:
                 self._woken.clear()
                 if self._clock.monotonic_s() >= self._next_scan_s:
                     await self._scan()
-                pause_s = min(self._start_due(tasks), self._next_scan_s - self._clock.monotonic_s())
+                sleep_s = min(self._start_due(tasks), self._next_scan_s - self._clock.monotonic_s())
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(max(pause_s, limits.BACKOFF_MIN_S)):
+                    async with asyncio.timeout(max(sleep_s, limits.BACKOFF_MIN_S)):
                         await self._woken.wait()
 
     async def _scan(self) -> None:
@@ -136,18 +136,18 @@ class DrawWorker:
     def _start_due(self, tasks: asyncio.TaskGroup) -> float:
         """Start the steps that are due, and return the seconds until the next check."""
         now_ms, overdue_ms = self._clock.now_ms(), 0
-        pause_s = limits.DRAW_POLL_S if self._pending else limits.DRAW_SCAN_S
+        sleep_s = limits.DRAW_POLL_S if self._pending else limits.DRAW_SCAN_S
         for event_id, pending in self._pending.items():
             if not pending.awaits_organizer:
                 overdue_ms = max(overdue_ms, now_ms - next_step_ms(pending.event))
             if pending.next_try_ms > now_ms:
-                pause_s = min(pause_s, (pending.next_try_ms - now_ms) / 1000)
+                sleep_s = min(sleep_s, (pending.next_try_ms - now_ms) / 1000)
             elif event_id not in self._working:
                 self._working.add(event_id)
                 tasks.create_task(self._try_step(pending), name="draws/step")
         # Report the delay of the most overdue step as a metric.
         self._meters.oldest_due("draw", overdue_ms / 1000)
-        return pause_s
+        return sleep_s
 
     async def _try_step(self, pending: _Pending) -> None:
         """Try a draw's next step, with backoff. On success, the event's new version replaces `pending`."""

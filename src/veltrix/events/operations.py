@@ -142,8 +142,8 @@ _EXAMPLE_PATCH: Final = {"venue": "New Town Hall"}
 def edited_occurrence(series: OfSeries, old_spec: EventSpec, new_spec: EventSpec) -> OfSeries:
     """The series reference of an occurrence that was edited individually. It records the previous start if
     the occurrence was rescheduled."""
-    moved = old_spec.starts_local != new_spec.starts_local
-    return OfSeries(series.id, moved_from=old_spec.starts_local if moved else series.moved_from)
+    is_rescheduled = old_spec.starts_local != new_spec.starts_local
+    return OfSeries(series.id, moved_from=old_spec.starts_local if is_rescheduled else series.moved_from)
 
 
 def _status_operation(name: str, summary: str) -> Operation:
@@ -436,17 +436,19 @@ class EventOperations:
         if published and not faults and "full_refund_until" not in patch:
             spec = await self._with_full_refund(event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), merged_body)
-        if (lost_days := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
-            faults += faults_in_body(lost_days, merged_body)
+        if (sold_day_faults := check_sold_days(event.spec, spec)) and await self._has_registrations(event):
+            faults += faults_in_body(sold_day_faults, merged_body)
         if event.draw is not None or view.counters.has_entries:
             faults += faults_in_body(check_entered_draw(event, spec, self._clock.now_ms()), merged_body)
         faults = faults or faults_in_body(check_booked_slots(event.spec, spec, view.slots_taken), merged_body)
         if not faults and spec.hall != event.spec.hall:
-            seats, taken = (
+            taken_seats, taken_by_pool = (
                 await self._queries.taken_seats(event.id),
                 {pool.key: pool.taken for pool in view.pools},
             )
-            faults = faults_in_body(check_taken_seats(event.spec, spec, seats, taken), merged_body)
+            faults = faults_in_body(
+                check_taken_seats(event.spec, spec, taken_seats, taken_by_pool), merged_body
+            )
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if not faults and request.organizer_key.is_member:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]
@@ -565,7 +567,7 @@ class EventOperations:
     async def load_view(self, request: HttpRequest) -> EventView:
         """The event as it is in the ledger. Raises `Problem` unknown_event."""
         event_id = request.params["event"]
-        request.query()
+        request.query()  # rejects any query parameter
         view = await self._queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None:
             raise Problem("unknown_event")
@@ -590,11 +592,11 @@ class EventOperations:
 
     async def _adjust_slots_and_links(self, view: EventView, spec: EventSpec) -> EventSpec:
         """Adjust slots and helper links to the event's new times, keeping the numbers of booked slots."""
-        old = view.event.spec
+        old_spec = view.event.spec
         if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
-            adjusted = with_following_slots(old, with_kept_slots(old, spec))
+            adjusted = with_following_slots(old_spec, with_kept_slots(old_spec, spec))
             spec = spec if check_spec(adjusted) else adjusted
-        if (ends_ms := extended_to_last_slot(spec).ends_ms()) != old.ends_ms():
+        if (ends_ms := extended_to_last_slot(spec).ends_ms()) != old_spec.ends_ms():
             await self._helper_links.keep_links(view.event, ends_ms)
         return spec
 
@@ -605,15 +607,15 @@ class EventOperations:
             return spec
         now_ms = self._clock.now_ms()
         until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
-        moved = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
-        if not moved or until_ms <= now_ms:
+        start_or_venue_changed = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
+        if not start_or_venue_changed or until_ms <= now_ms:
             return spec
         if not await self._has_registrations(event):
             return spec
         return replace(spec, full_refund=FullRefund(until_ms))
 
     async def _has_registrations(self, event: Event) -> bool:
-        return bool(await self._queries.registrations(Filter(event.id), -1, 1))
+        return bool(await self._queries.registrations(Filter(event.id), after=-1, limit=1))
 
     def _partition_for_slug(self, organizer: str, slug: str) -> int:
         """Return the log partition for a slug. Equal slugs share a partition, which detects the duplicate."""

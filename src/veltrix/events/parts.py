@@ -140,7 +140,7 @@ class EventPartOperations:
     async def change(self, request: HttpRequest, body: Json, cached_event: CachedEvent) -> HttpResponse:
         response = await self._submit(request, cached_event, body)
         part, key = _target(request)
-        if text := body.get("code"):  # the id follows from the text
+        if text := body.get("code"):  # an access code's id is derived from its text
             return _entry_response(response, part, cached_event.hashes.access_code(text)[:CODE_ID_CHARS])
         return _entry_response(response, part, body.get("key", key))
 

@@ -80,7 +80,7 @@ class SeatAvailability:
         problems=("unknown_event",),
     )
     async def read(self, request: HttpRequest) -> SpotsOut:
-        request.query()
+        request.query()  # rejects any query parameter
         event = (await self._event_cache.find(request.params["event"])).event
         if not can_read_as_organizer(request.key, event):
             if event.status is EventStatus.DRAFT:

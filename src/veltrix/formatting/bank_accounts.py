@@ -34,10 +34,10 @@ def parse_iban(text: str) -> str | None:
     if len(text) > limits.PASTED_VALUE_MAX_CHARS:
         return None
     spaced = _SEPARATORS.sub(" ", plain_text(text).upper())
-    tails = [spaced[start.start() :].split() for start in _IBAN_START.finditer(spaced)]
-    ibans = {iban for groups in tails if (iban := _leading_iban(groups))}
-    if not ibans and tails and is_iban(whole := "".join(tails[0])):
-        return whole  # some countries use IBANs without being in the registry
+    candidates = [spaced[start.start() :].split() for start in _IBAN_START.finditer(spaced)]
+    ibans = {iban for groups in candidates if (iban := _leading_iban(groups))}
+    if not ibans and candidates and is_iban(joined := "".join(candidates[0])):
+        return joined  # some countries use IBANs without being in the registry
     return ibans.pop() if len(ibans) == 1 else None
 
 
@@ -48,7 +48,11 @@ def _leading_iban(groups: list[str]) -> str:
         iban += group
         if len(iban) > _IBAN_MAX_CHARS:
             break
-        if is_iban(iban) and not following[:1].isdigit() and iban_registry.is_valid(iban, False):
+        if (
+            is_iban(iban)
+            and not following[:1].isdigit()
+            and iban_registry.is_valid(iban, check_country=False)
+        ):
             return iban
     return ""
 
@@ -59,7 +63,7 @@ def parse_bic(text: str) -> str | None:
     if not plain:
         return ""
     unlabelled = _BIC_LABELS.remove(_BEFORE_BIC.sub("", plain, count=1))
-    for candidate in (unlabelled, plain):  # a bank's own letters may be a label: `CODE DE FF`
+    for candidate in (unlabelled, plain):  # a BIC may itself start like a label: `CODE DE FF`
         bic = _SEPARATORS.sub("", _AFTER_BIC.sub("", candidate))
         if bic.isascii() and bic_format.is_valid(bic) and not re.match(r"\W*(?:BIC|SWIFT)\b", candidate):
             return bic

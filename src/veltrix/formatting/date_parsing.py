@@ -150,10 +150,10 @@ def parse_clock(text: str) -> time | None:
     match = _CLOCK.fullmatch(plain_text(text).lower().replace(" ", ""))
     if match is None:
         return None
-    hour, minute, half = int(match[1]), int(match[2] or 0), match[3]
-    if (hour, minute) > ((12, 59) if half else (24, 0)):
+    hour, minute, am_pm = int(match[1]), int(match[2] or 0), match[3]
+    if (hour, minute) > ((12, 59) if am_pm else (24, 0)):
         return None
-    return time(hour % 12 + 12 * (half == "p") if half else hour % 24, minute)
+    return time(hour % 12 + 12 * (am_pm == "p") if am_pm else hour % 24, minute)
 
 
 def is_ambiguous(cells: Iterable[str], default_order: DayMonth | None = None) -> bool:
@@ -188,8 +188,8 @@ def _parse_cell(text: str) -> date | _DateParts | None:
         name = fold_name(match[2] or match[3])
         month = _MONTH_OF.get(name[:4]) or _MONTH_OF.get(name[:3]) or _local_months().get(name)
         if month is not None:
-            year, short = _parse_year(match[5])
-            return _DateParts(year, short, int(match[1] or match[4]), month, DayMonth.DAY_FIRST)
+            year, has_short_year = _parse_year(match[5])
+            return _DateParts(year, has_short_year, int(match[1] or match[4]), month, DayMonth.DAY_FIRST)
     return None
 
 
@@ -218,15 +218,17 @@ def _parse_digits(digits: str) -> date | _DateParts | None:
 def _parse_numeric_date(match: re.Match[str]) -> date | _DateParts | None:
     first, separator, second, third = match.groups()
     if len(first) > 2 or int(first) > 31:
-        year, short = _parse_year(first)
+        year, has_short_year = _parse_year(first)
         return (
-            _DateParts(year, short, int(third), int(second), DayMonth.DAY_FIRST) if len(third) <= 2 else None
+            _DateParts(year, has_short_year, int(third), int(second), DayMonth.DAY_FIRST)
+            if len(third) <= 2
+            else None
         )
     if len(third) == 3 or len(third) == 1:
         return None
-    year, short = _parse_year(third)
+    year, has_short_year = _parse_year(third)
     order = DayMonth.DAY_FIRST if separator == "." else None
-    return _DateParts(year, short, int(first), int(second), order)
+    return _DateParts(year, has_short_year, int(first), int(second), order)
 
 
 def _parse_year(text: str) -> tuple[int, bool]:

@@ -105,7 +105,7 @@ def stored_email_forms(text: str) -> tuple[str, ...]:
     """The canonical form, then every other form under which release 0.1 may have stored the same address.
 
     That release used IDNA 2003 for domains, where `straße.de` and `strasse.de` are the same. So data found
-    under a later spelling may belong to somebody else: compare the address in the encrypted data with
+    under such an old form may belong to somebody else: compare the address in the encrypted data with
     `same_email`. The tuple starts with the old form if the address is not valid any more, and is empty if it
     never was. An address that was stored with an invisible character is found by the stored text.
     """

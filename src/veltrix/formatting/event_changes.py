@@ -1,7 +1,7 @@
 """Describes announced changes of an event's time and place, for mails, pages and wallet passes.
 
-The text is specific to its reader. The `own` parameters list the old and new times of the rescheduled days
-and time slots for which the reader has tickets.
+The text is specific to its reader. `reader_moves` lists the old and new times of the rescheduled days and
+time slots for which the reader has tickets.
 """
 
 from __future__ import annotations
@@ -57,20 +57,20 @@ def change_text(
     return ChangeText(_joined(headlines), instead, _joined(notes, " "), has_new_place)
 
 
-def _main_move(own: Sequence[ScheduleMove], change: Change, spec: EventSpec) -> ScheduleMove | None:
+def _main_move(reader_moves: Sequence[ScheduleMove], change: Change, spec: EventSpec) -> ScheduleMove | None:
     """Return the reader's rescheduled day or slot to show in the headline, if any.
 
     An add-on's slot qualifies only if the event consists entirely of slots.
     """
-    for move in own if change.time_zone == spec.time_zone else ():
+    for move in reader_moves if change.time_zone == spec.time_zone else ():
         slot = find_slot(spec, move.new.key)
-        is_minor = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
-        if not is_minor and change.day in (None, slot.row.day if slot else move.new.key):
+        is_side_activity = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
+        if not is_side_activity and change.day in (None, slot.row.day if slot else move.new.key):
             return move
     return None
 
 
-def slot_move_lines(own: Sequence[ScheduleMove], spec: EventSpec, fmt: Formatter) -> list[str]:
+def slot_move_lines(reader_moves: Sequence[ScheduleMove], spec: EventSpec, fmt: Formatter) -> list[str]:
     """Describe each moved slot, as in "Maths (17:00 to 17:10) · Instead of Wed 20 Jan, 16:00"."""
     instead = texts(fmt.language, "pages")["announcement"]["instead"]
     return [
@@ -80,7 +80,7 @@ def slot_move_lines(own: Sequence[ScheduleMove], spec: EventSpec, fmt: Formatter
                 instead.format(old=fmt.when(old.starts_local, spec.time_zone, short=True)),
             )
         )
-        for old, new in own
+        for old, new in reader_moves
         if (slot := find_slot(spec, new.key))
     ]
 

@@ -31,22 +31,28 @@ def language_of(*tags: str, among: Sequence[str] = LANGUAGES) -> str:
 
 
 @lru_cache(maxsize=256)
-def offered_languages(of_organizer: tuple[str, ...], of_event: tuple[str, ...] = ()) -> tuple[str, ...]:
+def offered_languages(
+    organizer_languages: tuple[str, ...], event_languages: tuple[str, ...] = ()
+) -> tuple[str, ...]:
     """Return the supported languages that the event has chosen for its pages, or else the organizer."""
-    for chosen in (of_event, of_organizer):
+    for chosen in (event_languages, organizer_languages):
         if offered := tuple(language for language in LANGUAGES if language in chosen):
             return offered
     return STANDARD_LANGUAGES
 
 
-def written_languages(of_organizer: tuple[str, ...], of_event: Iterable[str]) -> tuple[str, ...]:
+def written_languages(
+    organizer_languages: tuple[str, ...], event_languages: Iterable[str]
+) -> tuple[str, ...]:
     """Return the languages available for mails and invoices: the organizer's plus the event's."""
-    return offered_languages((*offered_languages(of_organizer), *of_event))
+    return offered_languages((*offered_languages(organizer_languages), *event_languages))
 
 
-def written_language(locale: str, spec: EventSpec, of_organizer: tuple[str, ...]) -> str:
+def written_language(locale: str, spec: EventSpec, organizer_languages: tuple[str, ...]) -> str:
     """Choose the language of a mail or invoice by the reader's locale, or else by the event's title."""
-    return language_of(locale, spec.title.default, among=written_languages(of_organizer, spec.languages))
+    return language_of(
+        locale, spec.title.default, among=written_languages(organizer_languages, spec.languages)
+    )
 
 
 @lru_cache(maxsize=2_048)
@@ -105,8 +111,8 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
     offset.
     """
     starts, ends = local_datetime(starts_ms, zone), local_datetime(ends_ms, zone)
-    one_day, one_offset = starts.date() == ends.date(), starts.utcoffset() == ends.utcoffset()
-    if one_day and one_offset:
+    same_day, same_offset = starts.date() == ends.date(), starts.utcoffset() == ends.utcoffset()
+    if same_day and same_offset:
         patterns = _patterns(language)
         return str(
             patterns["span"].format(
@@ -114,9 +120,9 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
             )
         )
     first, last = _clock(starts, language), _clock(ends, language)
-    if not one_offset:
+    if not same_offset:
         first, last = f"{first} ({_offset(starts)})", f"{last} ({_offset(ends)})"
-    until = last if one_day else _join_day_and_time(_weekday_and_day(ends, language), last, language)
+    until = last if same_day else _join_day_and_time(_weekday_and_day(ends, language), last, language)
     return f"{_join_day_and_time(_weekday_and_day(starts, language), first, language)} – {until}"
 
 

@@ -61,7 +61,7 @@ def calendar_slots(
     entry. If the schedule has only slots, the first ticket uses the event's own UID.
     """
     ticket_numbers = (entry.seat.number for entry in schedule if not entry.seat.addon)
-    first, entries = min(ticket_numbers, default=0) if slots_span(schedule) else 0, []
+    main_ticket_number, entries = min(ticket_numbers, default=0) if slots_span(schedule) else 0, []
     for period, ticket, slot in schedule:
         if slot is not None:
             slot_spec = replace(
@@ -69,8 +69,8 @@ def calendar_slots(
                 title=_joined(slot.title if ticket.addon else None, " · ", spec.title) or spec.title,
                 venue=_joined(slot.row.place, ", ", spec.venue),
             )
-            own_uid = uid if ticket.number == first else f"{uid}.seat-{ticket.number}"
-            entries.append((own_uid, slot_spec, period.cancelled or not ticket.active))
+            slot_uid = uid if ticket.number == main_ticket_number else f"{uid}.seat-{ticket.number}"
+            entries.append((slot_uid, slot_spec, period.cancelled or not ticket.active))
     return entries
 
 

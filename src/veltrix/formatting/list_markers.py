@@ -59,20 +59,21 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
     """Return each line's list marker, or None for a line that is not a list item.
 
     An ambiguous marker such as "3." or "o" is accepted only if a neighbouring item confirms that there is a
-    list.
+    list. Each unindented line of ordinary text starts a new section. `last_markers[style][indent]` holds the
+    most recent such marker and the number of its section.
     """
     markers: list[Marker | None] = []
-    latest: dict[str, dict[int, tuple[Marker, int]]] = {}  # by style and indentation, with its section
+    last_markers: dict[str, dict[int, tuple[Marker, int]]] = {}
     section, previous = 0, None
     for line in lines:
-        marker, indent = _marker(line.strip(), latest), indentation(line)
+        marker, indent = _marker(line.strip(), last_markers), indentation(line)
         markers.append(marker)
         if marker is None:
             if line.strip() and indent < 2:
                 section, previous = section + 1, None
             continue
-        of_style = latest.setdefault(marker.style, {})
-        sibling, sibling_section = of_style.get(indent) or of_style.get(indent + 1) or (None, -1)
+        last_by_indent = last_markers.setdefault(marker.style, {})
+        sibling, sibling_section = last_by_indent.get(indent) or last_by_indent.get(indent + 1) or (None, -1)
         if marker.number is None and previous and not marker.certain:
             if marker.label == previous.label == "+":
                 marker.certain = previous.certain = True
@@ -81,11 +82,13 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
         elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
             date_count = _is_date(sibling) + _is_date(marker)
             is_next_line = markers[-2] is sibling
-            is_near = sibling_section == section and not (_is_name(sibling) and _is_name(marker))
-            if (date_count == 1 and is_next_line) or (not date_count and (is_near or sibling.certain)):
+            may_be_same_list = sibling_section == section and not (_is_name(sibling) and _is_name(marker))
+            if (date_count == 1 and is_next_line) or (
+                not date_count and (may_be_same_list or sibling.certain)
+            ):
                 marker.certain = sibling.certain = True
                 sibling.continued = sibling_section == section
-        of_style[indent], previous = (marker, section), marker
+        last_by_indent[indent], previous = (marker, section), marker
     _unmark_footnote(lines, markers)
     return [marker if marker and marker.certain else None for marker in markers]
 
@@ -104,30 +107,30 @@ def _is_name(marker: Marker) -> bool:
     return marker.style == "A" and marker.label.endswith(".") and all(word[0].isupper() for word in words)
 
 
-def _marker(line: str, latest: dict[str, dict[int, tuple[Marker, int]]]) -> Marker | None:
+def _marker(line: str, last_markers: dict[str, dict[int, tuple[Marker, int]]]) -> Marker | None:
     item = _ITEM.fullmatch(line)
     if item is None:
         return None
     label, text, number = line[: item.start("gap")], item["text"], item["number"]
     pasted = "\t" in item["gap"] or len(item["gap"]) > 2
     if number is None:
-        if text.startswith(label) and not item["gap"]:  # an ornament
+        if text.startswith(label) and not item["gap"]:  # a decoration such as "•••"
             return None
         return Marker(_SUB_BULLETS.get(label, BULLET), None, label, text, pasted, pasted or not item["sign"])
     if number.isdigit():
         marker = Marker("1", int(number), f"{int(number)}.", text, pasted, "\t" in item["gap"])
         marker.certain |= (marker.number == 1 or pasted) and not item["bracket"] and not _is_date(marker)
         return marker
-    letters, roman = ("a", "i") if number.islower() else ("A", "I")
-    position = ord(number[0]) - ord(letters) + 1
+    letter_style, roman_style = ("a", "i") if number.islower() else ("A", "I")
+    position = ord(number[0]) - ord(letter_style) + 1
     is_letter = len(number) == 1 and (
         number.lower() not in _ROMAN
-        or any(earlier.number == position - 1 for earlier, _ in latest.get(letters, {}).values())
+        or any(earlier.number == position - 1 for earlier, _ in last_markers.get(letter_style, {}).values())
     )
     if is_letter:
-        return Marker(letters, position, label, text, pasted, pasted)
+        return Marker(letter_style, position, label, text, pasted, pasted)
     value = _ROMAN.get(number.lower())
-    return None if value is None else Marker(roman, value, label, text, pasted, pasted)
+    return None if value is None else Marker(roman_style, value, label, text, pasted, pasted)
 
 
 def _is_date(marker: Marker) -> bool:

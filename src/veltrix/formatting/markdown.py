@@ -20,7 +20,7 @@ from veltrix.formatting.markdown_inline import inline_to_html, inline_to_text
 _CACHE_SIZE: Final = 500
 _WINGDINGS: Final = re.compile("(?<=\\S) ?[\uf04a\uf0b7\uf0df\uf0e0\uf0e8]")
 _SYMBOLS: Final = str.maketrans("\uf04a\uf0b7\uf0df\uf0e0\uf0e8", "☺•←→→")
-"""What Word's autocorrection inserts within a line. Without its fonts these are boxes."""
+"""Maps the symbol-font characters that Word's autocorrection inserts to their standard Unicode forms."""
 _DEFINITION: Final = re.compile(
     r'^\[([^\[\]\n]++)\]: (https?://[^\s<>]{1,500}+)(?: "[^"\n]*+")? *+$', re.MULTILINE
 )

@@ -56,7 +56,7 @@ def fold_name(text: str) -> str:
     """The text without case, accents, quotes and dashes. Words are separated by one space."""
     if not text.isascii():
         text = unicodedata.normalize("NFKD", _REMOVED.sub("", text).lower().translate(_LETTERS))
-        text = _MARKS.sub("", text)  # and quotes again, because some letters contain one
+        text = _MARKS.sub("", text)  # decomposing can produce new quotes, which are removed below
     return _GAPS.sub(" ", _REMOVED.sub("", text).lower()).strip()
 
 

@@ -38,9 +38,11 @@ _ANSWER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
 def _pattern(point: str) -> re.Pattern[str]:
     """A number with this decimal sign. Groups have three digits, or two before the last one as in India."""
     group = f"[{',' if point == '.' else '.'}' ]"
-    three = rf"[1-9]\d{{0,2}}(?P<three>{group})\d{{3}}(?:(?P=three)\d{{3}})*"
-    two = rf"[1-9]\d?(?P<two>{group})\d{{2}}(?:(?P=two)\d{{2}})*(?P=two)\d{{3}}"
-    return re.compile(rf"(?P<whole>\d+|{three}|{two})?(?:{re.escape(point)}(?P<rest>\d*))?")
+    western_grouping = rf"[1-9]\d{{0,2}}(?P<three>{group})\d{{3}}(?:(?P=three)\d{{3}})*"
+    indian_grouping = rf"[1-9]\d?(?P<two>{group})\d{{2}}(?:(?P=two)\d{{2}})*(?P=two)\d{{3}}"
+    return re.compile(
+        rf"(?P<whole>\d+|{western_grouping}|{indian_grouping})?(?:{re.escape(point)}(?P<rest>\d*))?"
+    )
 
 
 _PATTERNS: Final = {point: _pattern(point) for point in DECIMAL_SEPARATORS}
@@ -217,8 +219,8 @@ def parse_count(text: str) -> int | ParseFailure:
     number = parse_number(text)
     if number is None or number.words:
         return ParseFailure("no_whole")
-    whole = {value for value in number.readings.values() if value == value.to_integral_value()}
-    return int(max(whole)) if whole else ParseFailure("no_whole")
+    integer_readings = {value for value in number.readings.values() if value == value.to_integral_value()}
+    return int(max(integer_readings)) if integer_readings else ParseFailure("no_whole")
 
 
 def parse_percent(text: str, language: str) -> int | ParseFailure:
@@ -274,8 +276,8 @@ def _typed_number(plain: str) -> ParsedNumber | None:
     """Parse the text of an amount field. A leading label is ignored, except for any currency it names."""
     labelled = _LABELLED.fullmatch(plain)
     label, plain = labelled.groups() if labelled else ("", plain)
-    for habit, replacement in _TYPING_HABITS:
-        plain = habit.sub(replacement, plain)
+    for pattern, replacement in _TYPING_HABITS:
+        plain = pattern.sub(replacement, plain)
     number = parse_number(plain)
     if number is None:
         return None

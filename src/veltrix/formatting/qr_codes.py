@@ -1,11 +1,14 @@
 """Renders all QR codes: as PNG for mails, whose clients do not show SVG, and as SVG for pages and PDFs.
 
+The terms are those of ISO/IEC 18004: a module is one square of a code, a version is a code size, and a
+codeword is one byte of data or error correction.
+
 The library segno needs about 2 ms for a code with a fixed mask, and several times as long to choose the best
 mask. Scanners read every mask, so the mask is fixed.
 
-Every order needs such codes, so up to version 10 the library only draws the patterns that all codes of a
-version share, once. The data and its error correction (ISO/IEC 18004) are filled in here, in microseconds.
-With a fixed mask, each bit of the data always flips the same modules, so tickets are drawn from tables.
+Every order needs QR codes, so up to version 10 segno only draws one template per version. This module fills
+in the data and its error correction, in microseconds. With a fixed mask, each data bit always flips the same
+modules, so a ticket's code is computed by XOR from lookup tables.
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ from veltrix.domain.credentials import ticket_url
 
 ERROR: Final = "m"
 MASK: Final = 4
-ALPHABET: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ $%*+-./:"  # ISO/IEC 18004, table 5: two are 11 bits
+ALPHABET: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ $%*+-./:"  # ISO/IEC 18004, table 5
 QUIET_MODULES: Final = 4  # the white border on each side
 MODULE_PIXELS: Final = 4  # then two modules are one byte of the picture
 SIGNATURE: Final = b"\x89PNG\r\n\x1a\n"
@@ -90,11 +93,13 @@ class QrCode(NamedTuple):
         pixels = bytearray(MODULE_PIXELS * len(self.octets))
         for pair, table in enumerate(_PAIR_PIXELS):
             pixels[pair::MODULE_PIXELS] = self.octets.translate(table)
-        rows_of, before, between, after = _png_frame(self.modules)
-        # The usual buffers take longer to clear than to use.
-        packer = zlib.compressobj(1, wbits=12, memLevel=4)
-        packed = packer.compress(before + between.join(rows_of(bytes(pixels))) + after) + packer.flush()
-        return _png_head(self.modules) + _png_chunk(b"IDAT", packed) + _PNG_END
+        split_rows, before, between, after = _png_frame(self.modules)
+        # Use small buffers: initializing zlib's default ones takes longer than the compression.
+        compressor = zlib.compressobj(1, wbits=12, memLevel=4)
+        compressed = (
+            compressor.compress(before + between.join(split_rows(bytes(pixels))) + after) + compressor.flush()
+        )
+        return _png_head(self.modules) + _png_chunk(b"IDAT", compressed) + _PNG_END
 
     def svg(self, border_modules: int = 2) -> str:
         """The code as SVG without styles or scripts, which the pages' security policy would block."""
@@ -123,11 +128,11 @@ def ticket_qr_code(base_url: str, event: str, ticket: str) -> QrCode:
     blank = _blank_ticket(base_url, event, len(ticket))
     if blank is None or not _ALPHANUMERIC.fullmatch(ticket):
         return qr_code(ticket_url(base_url, event, ticket))
-    modules, picture, lead, spare_bits, tables = blank
-    words = (_encode(lead + ticket)[2] << spare_bits).to_bytes(len(tables))
-    for table, word in zip(tables, words, strict=True):
-        picture ^= table[word]
-    return QrCode(modules, picture.to_bytes(modules * _row_octets(modules)))
+    modules, bitmap, prefix, spare_bits, xor_tables = blank
+    codewords = (_encode(prefix + ticket)[2] << spare_bits).to_bytes(len(xor_tables))
+    for table, codeword in zip(xor_tables, codewords, strict=True):
+        bitmap ^= table[codeword]
+    return QrCode(modules, bitmap.to_bytes(modules * _row_octets(modules)))
 
 
 def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
@@ -196,9 +201,9 @@ def _png_frame(modules: int) -> tuple[Callable[[bytes], tuple[bytes, ...]], byte
     margin = b"\xff" * (QUIET_MODULES // 2)
     start = b"\0" + margin
     end = margin + (bytes([_PNG_FILTER_UP]) + bytes(size + 2 * len(margin))) * (MODULE_PIXELS - 1)
-    quiet = (start + b"\xff" * size + end) * QUIET_MODULES
-    rows_of = itemgetter(*(slice(at, at + size) for at in range(0, modules * step, step)))
-    return rows_of, quiet + start, end + start, end + quiet
+    quiet_zone = (start + b"\xff" * size + end) * QUIET_MODULES
+    split_rows = itemgetter(*(slice(at, at + size) for at in range(0, modules * step, step)))
+    return split_rows, quiet_zone + start, end + start, end + quiet_zone
 
 
 class _Mode(NamedTuple):
@@ -259,23 +264,23 @@ class _BlankTicket(NamedTuple):
     spare_bits: int
     """The number of bits between the end of the ticket code and the next codeword boundary."""
     tables: list[list[int]]
-    """For each codeword of the ticket code and each of its values, the bits to XOR into `picture`."""
+    """For each codeword of the ticket code and each of its values, the bits to XOR into `bitmap`."""
 
 
 @lru_cache(maxsize=64)
-def _blank_ticket(base_url: str, event: str, size: int) -> _BlankTicket | None:
-    start, zero, lead = ticket_url(base_url, event, ""), "0", ""
-    if not _ALPHANUMERIC.fullmatch(start):
-        zero = lead = "\0"
-    elif len(start) % 2:  # its last character forms one number with the ticket's first
-        start, lead = start[:-1] + zero, start[-1]
-    if (message := _message(start + zero * size)) is None:
+def _blank_ticket(base_url: str, event: str, ticket_length: int) -> _BlankTicket | None:
+    url_start, zero, prefix = ticket_url(base_url, event, ""), "0", ""
+    if not _ALPHANUMERIC.fullmatch(url_start):
+        zero = prefix = "\0"
+    elif len(url_start) % 2:  # characters are encoded in pairs, and one pair spans URL and ticket
+        url_start, prefix = url_start[:-1] + zero, url_start[-1]
+    if (message := _message(url_start + zero * ticket_length)) is None:
         return None
-    version, data, end = message
-    first = end - _encode(lead + zero * size)[3]
-    tables = [_flipped_modules(version, index) for index in range(first // 8, -(-end // 8))]
+    version, data, end_bit = message
+    first_bit = end_bit - _encode(prefix + zero * ticket_length)[3]
+    tables = [_flipped_modules(version, index) for index in range(first_bit // 8, -(-end_bit // 8))]
     code = _draw(version, data)
-    return _BlankTicket(code.modules, int.from_bytes(code.octets), lead, -end % 8, tables)
+    return _BlankTicket(code.modules, int.from_bytes(code.octets), prefix, -end_bit % 8, tables)
 
 
 @cache  # the tickets of a public URL need about 20 tables of 60 KB
@@ -303,13 +308,17 @@ def _padded(bits: int, length: int, capacity: int) -> bytes:
 def _codewords(data: bytes, blocks: Blocks) -> bytes:
     """The data and its error correction, each interleaved block by block."""
     count, shortest, start = len(blocks.data), blocks.data[0], 0
-    mixed, last_words, correction = bytearray(count * shortest), b"", bytearray(count * blocks.correction)
+    interleaved, last_words, correction = (
+        bytearray(count * shortest),
+        b"",
+        bytearray(count * blocks.correction),
+    )
     for index, size in enumerate(blocks.data):
         block, start = data[start : start + size], start + size
-        mixed[index::count] = block[:shortest]
+        interleaved[index::count] = block[:shortest]
         last_words += block[shortest:]
         correction[index::count] = _error_correction(block, blocks.correction)
-    return bytes(mixed + last_words + correction)
+    return bytes(interleaved + last_words + correction)
 
 
 @lru_cache(maxsize=64)  # the bank transfers to an account differ only in their last blocks
@@ -324,14 +333,16 @@ def _error_correction(block: bytes, size: int) -> bytes:
 
 @cache
 def _generator_multiples(size: int) -> tuple[int, ...]:
-    """The generator polynomial without its first factor, times each codeword."""
-    factors = [1]
+    """Return the generator polynomial, without its leading coefficient, times each codeword value."""
+    coefficients = [1]
     for root in _POWERS[:size]:
-        factors = [
-            high ^ _gf_multiply(low, root) for high, low in zip([*factors, 0], [0, *factors], strict=True)
+        coefficients = [
+            high ^ _gf_multiply(low, root)
+            for high, low in zip([*coefficients, 0], [0, *coefficients], strict=True)
         ]
     return tuple(
-        int.from_bytes(bytes(_gf_multiply(word, factor) for factor in factors[1:])) for word in range(256)
+        int.from_bytes(bytes(_gf_multiply(word, coefficient) for coefficient in coefficients[1:]))
+        for word in range(256)
     )
 
 
@@ -378,7 +389,7 @@ class _Layout(NamedTuple):
 def _layout(version: int) -> _Layout:
     code = _encode_with_segno("a", version)
     side, places = len(code.matrix), list(_data_modules(code))
-    mask = "".join(str(1 - (row // 2 + column // 3) % 2) for row, column in places)  # that of `MASK`
+    mask = "".join(str(1 - (row // 2 + column // 3) % 2) for row, column in places)  # formula of `MASK`
     targets = [8 * _row_octets(side) * row + column for row, column in places]
     digits = _digits_of(code.matrix)
     return _Layout(side, digits, len(places), int(mask, 2), [*_runs(targets, 0), *_runs(targets, 1)])

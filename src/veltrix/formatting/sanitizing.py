@@ -73,7 +73,7 @@ _OPENING: Final = dict.fromkeys("\u202a\u202b\u202d\u202e", _POP) | dict.fromkey
 )
 _OVERRIDES: Final = "\u202d\u202e"
 _HYPHENS: Final = dict.fromkeys(map(ord, "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"), "-")
-# Replacements from typographic to ASCII spellings; `_TYPESET` has the reverse.
+# Replacements from typographic to ASCII spellings; `_TO_TYPOGRAPHIC_SPELLING` has the reverse.
 _TYPEWRITTEN: Final = (
     *(("ä", "ae"), ("ö", "oe"), ("ü", "ue")),
     *((quote, "'") for quote in "\u2019\u2018\u00b4`"),
@@ -85,7 +85,7 @@ _DIRECTION_MARKS: Final = "\u061c\u200e\u200f"
 def sanitize_line(text: str, *, hyphens: bool = False) -> str:
     """Sanitize a single line: line ends and tabs become spaces, and surrounding spaces are removed.
     `hyphens`: see `sanitize_multiline`."""
-    if text.isascii() and text.isprintable():  # most are; in ASCII every version of Python agrees
+    if text.isascii() and text.isprintable():  # fast path, independent of Python's Unicode tables
         return text.strip()
     if _UNUSUAL.search(text):
         text = _GAP.sub(_one_space, _strip_invisible(text, hyphens))
@@ -118,7 +118,7 @@ def is_clean_json(content: bytes) -> bool:
 
 
 def has_visible_text(text: str) -> bool:
-    if text[:1].isascii() and text[:1].isalnum():  # as nearly always
+    if text[:1].isascii() and text[:1].isalnum():  # fast path
         return True
     return _BLANK.fullmatch(sanitize_line(text)) is None
 
@@ -200,29 +200,29 @@ def _effective_chars(
     hyphens: bool,
 ) -> Iterator[str]:
     """The characters of an invisible run that have an effect between `previous_char` and `next_char`."""
-    text, last, tags_end = run[0], "", 0
+    text, last_kept, tags_end = run[0], "", 0
     if previous_char == _FLAG and (tags := _FLAG_TAGS.match(text)):
         yield tags[0]
-        last, tags_end = _FLAG, tags.end()
-    joined = False
+        last_kept, tags_end = _FLAG, tags.end()
+    has_joiner = False
     for position, char in enumerate(text[tags_end:], start=run.start() + tags_end):
         if char in _DIRECTION_MARKS:
-            keep = bidi_positions is not None and char != last
+            keep = bidi_positions is not None and char != last_kept
         elif char in _OPENING or char in (_POP, _POP_ISOLATE):
             keep = bidi_positions is not None and position in bidi_positions
         elif char in "\u200c\u200d":
-            keep = not joined and _joiner_has_effect(char, previous_char, next_char)
-            joined = joined or keep
+            keep = not has_joiner and _joiner_has_effect(char, previous_char, next_char)
+            has_joiner = has_joiner or keep
         else:
             # Keep only one such character, except after a different Mongolian selector (U+180B to U+180F).
-            alone = not last or ("\u180b" <= last <= "\u180f" and char != last)
-            keep = alone and _has_effect(char, previous_char, next_char, hyphens)
+            may_keep = not last_kept or ("\u180b" <= last_kept <= "\u180f" and char != last_kept)
+            keep = may_keep and _has_effect(char, previous_char, next_char, hyphens)
         if keep:
             yield char
-            if char == SOFT_HYPHEN:  # one is enough, and it displaces no other character
+            if char == SOFT_HYPHEN:  # keep one per run, in addition to any other character
                 hyphens = False
             else:
-                last = char
+                last_kept = char
 
 
 def _joiner_has_effect(char: str, previous_char: str, next_char: str) -> bool:
@@ -258,25 +258,25 @@ def _balanced_bidi_positions(text: str) -> frozenset[int]:
     Overrides are left out, because they show letters in a misleading order.
     """
     positions: list[int] = []
-    opened: list[tuple[int, str]] = []
-    isolates = 0  # among what is open
+    open_controls: list[tuple[int, str]] = []
+    open_isolates = 0
     for match in _BIDI_CONTROLS.finditer(text):
         char = match[0]
         if char in _OPENING:
-            opened.append((match.start(), char))
-            isolates += _OPENING[char] == _POP_ISOLATE
-        elif char == _POP_ISOLATE and isolates:
-            while _OPENING[opened[-1][1]] != char:  # it also closes everything opened inside
-                opened.pop()
-            positions += opened.pop()[0], match.start()
-            isolates -= 1
-        elif char == _POP and opened and _OPENING[opened[-1][1]] == char:
-            start, opening = opened.pop()
+            open_controls.append((match.start(), char))
+            open_isolates += _OPENING[char] == _POP_ISOLATE
+        elif char == _POP_ISOLATE and open_isolates:
+            while _OPENING[open_controls[-1][1]] != char:  # it also closes everything opened inside
+                open_controls.pop()
+            positions += open_controls.pop()[0], match.start()
+            open_isolates -= 1
+        elif char == _POP and open_controls and _OPENING[open_controls[-1][1]] == char:
+            start, opening = open_controls.pop()
             if opening not in _OVERRIDES:
                 positions += start, match.start()
         elif char in _BREAKS:
-            opened.clear()
-            isolates = 0
+            open_controls.clear()
+            open_isolates = 0
     return frozenset(positions)
 
 

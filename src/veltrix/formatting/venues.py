@@ -109,10 +109,10 @@ def _attendance_at(venue: Text | None) -> Attendance:
     text = "" if venue is None else venue.best().strip()
     if _MEETING_ROOM.fullmatch(text):
         return Attendance.ONLINE
-    parts = [
+    online_flags_by_part = [
         [bool(_ONLINE.fullmatch(alternative.strip())) for alternative in _AND.split(part)]
         for part in _PUNCTUATION.split(text)
     ]
-    if all(parts[0]):
+    if all(online_flags_by_part[0]):
         return Attendance.ONLINE
-    return Attendance.HYBRID if any(map(any, parts)) else Attendance.IN_PERSON
+    return Attendance.HYBRID if any(map(any, online_flags_by_part)) else Attendance.IN_PERSON

@@ -120,5 +120,5 @@ class DryRun:
         if not self._event.event.spec.limits_people:
             return Person()
         row_filter = Filter(self._event.event.id, frozenset(ACTIVE), person)
-        registrations = await self._queries.registrations(row_filter, -1, limits.PAGE_MAX_ROWS)
+        registrations = await self._queries.registrations(row_filter, after=-1, limit=limits.PAGE_MAX_ROWS)
         return Person(len(registrations), sum(len(registration.tickets()) for registration in registrations))

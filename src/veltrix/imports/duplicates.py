@@ -152,7 +152,7 @@ class DuplicateFinder:
     async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
         """The person's registrations, active ones first. Expired holds do not count."""
         queries, event = self._ports.queries, self._cached_event.event.id
-        facts = [
+        originals = [
             (decision.command, fact.fact.registration)
             async for decision, fact in history_of(queries, event, person)
             if decision.kind == _REGISTER
@@ -160,12 +160,14 @@ class DuplicateFinder:
             and fact is not None
             and fact.fact.registration is not None
         ]
-        if not facts:
+        if not originals:
             return []
         # `box` is the encrypted personal data, which contains the name.
-        payloads = [original.box for _, original in facts]
+        payloads = [original.box for _, original in originals]
         people = await decrypt_payloads(self._ports.vault, event, payloads)
-        registrations = await queries.registrations(Filter(event, None, person), -1, limits.PAGE_MAX_ROWS)
+        registrations = await queries.registrations(
+            Filter(event, None, person), after=-1, limit=limits.PAGE_MAX_ROWS
+        )
         current_by_id = {registration.id: registration for registration in registrations}
         existing = [
             _ExistingRegistration(
@@ -175,7 +177,7 @@ class DuplicateFinder:
                 current_by_id.get(original.id) or await queries.registration(original.id) or original,
                 "" if contact is None else str(contact.metadata.get(ORDER_KEY, "")),
             )
-            for (command, original), contact in zip(facts, people, strict=True)
+            for (command, original), contact in zip(originals, people, strict=True)
         ]
         unexpired = [
             candidate

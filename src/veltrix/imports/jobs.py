@@ -258,9 +258,11 @@ class ImportJobs:
         if faults := list(_mapping_faults(body, event, upload.seen)):
             raise invalid_body(*faults)
         # Release 0.7.0 could not read a job with these params.
-        newer = [name for name in ("tickets", "arrangement") if getattr(body, name) is not UNSET]
-        if newer and not await self._supports_arrangements(event):
-            raise invalid_body(*(FieldFault(f"/{name}", "needs_upgrade") for name in newer))
+        fields_needing_upgrade = [
+            name for name in ("tickets", "arrangement") if getattr(body, name) is not UNSET
+        ]
+        if fields_needing_upgrade and not await self._supports_arrangements(event):
+            raise invalid_body(*(FieldFault(f"/{name}", "needs_upgrade") for name in fields_needing_upgrade))
         if body.statuses is not UNSET and not await self._may_map_statuses(event):
             raise invalid_body(FieldFault("/statuses", "needs_upgrade"))
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
@@ -315,15 +317,21 @@ class ImportJobs:
             f"/v1/events/{context.event}/imports",
         )
         # The importer expects an HTTP request, so build one. The job's id is the idempotency key.
-        call = self._requests.build_request(context, "POST", path, b"", {"accept-language": job.language})
-        request = RequestIdentity(IMPORT_ROUTE, job.by, context.id, False, Actor.ORGANIZER)
+        http_request = self._requests.build_request(
+            context, "POST", path, b"", {"accept-language": job.language}
+        )
+        identity = RequestIdentity(
+            IMPORT_ROUTE, job.by, context.id, generated_key=False, actor=Actor.ORGANIZER
+        )
         options = ImportOptions(
-            not job.begun,
+            dry_run=not job.begun,
             again=params.again,
             incomplete=params.incomplete is True,
             quiet=params.quiet is True,
         )
-        import_run = self._importer.prepare(ImportSpec(call, cached_event, request, import_list, options))
+        import_run = self._importer.prepare(
+            ImportSpec(http_request, cached_event, identity, import_list, options)
+        )
         self._jobs.open_requests += self._settings.current.import_in_flight
         results, is_interrupted = list[RowReport](), False
         try:

@@ -95,7 +95,7 @@ class ImportOptions:
 
 @dataclass(slots=True)
 class _ValidatedRow:
-    """A row after validation: either with a `problem`, or with its body, identity and form `version`."""
+    """A row after validation: either with a `problem`, or with its body, identity and `form_version`."""
 
     row: ImportRow
     problem: Problem | None = None
@@ -424,7 +424,7 @@ class ImportRun:
     ) -> tuple[Problem | None, Registration | None]:
         """Return (lookup error, matching registration) for a row.
 
-        With the `again` option, a cancelled registration does not count as a match.
+        With `reregister_cancelled`, a cancelled registration does not count as a match.
         """
         try:
             existing = await duplicates.find_match(identity) or await duplicates.find_by_id(row.registration)

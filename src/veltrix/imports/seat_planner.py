@@ -25,18 +25,21 @@ class SeatPlanner:
         If too few such seats remain, the gaps are left to automatic seating, so that earlier rows still get
         in first.
         """
-        wishes = list(register.spots or [None] * len(register.categories))
+        requested_seats = list(register.spots or [None] * len(register.categories))
         pool_by_ticket = {
             index: pool
             for index, key in enumerate(register.categories)
-            if not wishes[index] and (pool := self._occupancy.hall.pool_of(self._spec.ticket_type(key)))
+            if not requested_seats[index]
+            and (pool := self._occupancy.hall.pool_of(self._spec.ticket_type(key)))
         }
         pools = list(pool_by_ticket.values())
         if pools and self._occupancy.has_room_for(pools):
-            # `firsts` identifies the group of each ticket by the index of the group's first ticket.
-            firsts = first_seats(self._spec, (register.categories[index] for index in pool_by_ticket))
-            seats = self._occupancy.choose(pools, near=list(filter(None, wishes)), firsts=firsts)
+            # `group_starts` identifies the group of each ticket by the index of the group's first ticket.
+            group_starts = first_seats(self._spec, (register.categories[index] for index in pool_by_ticket))
+            seats = self._occupancy.choose(
+                pools, near=list(filter(None, requested_seats)), firsts=group_starts
+            )
             self._occupancy.take(seats)
             for index, seat in zip(pool_by_ticket, seats, strict=True):
-                wishes[index] = seat
-            register.spots = tuple(wishes)
+                requested_seats[index] = seat
+            register.spots = tuple(requested_seats)

@@ -49,13 +49,13 @@ def read_people(text: str) -> Iterator[PastedPerson]:
     candidates = (
         index for index, line in enumerate(lines) if "@" not in line and _MAY_BE_HEADINGS.search(line)
     )
-    starts = [
+    heading_indexes = [
         index
         for index in islice(candidates, limits.PASTED_HEADINGS_MAX)
         if _is_heading(lines[index], matcher)
     ]
-    yield from _read_lines(lines[: starts[0]] if starts else lines)
-    for start, end in pairwise([*starts, len(lines)]):
+    yield from _read_lines(lines[: heading_indexes[0]] if heading_indexes else lines)
+    for start, end in pairwise([*heading_indexes, len(lines)]):
         yield from _read_table(lines[start:end], matcher)
 
 
@@ -79,23 +79,34 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
     A name on its own line belongs to a single address on the next line, unless the previous address lacks a
     name, in which case names may follow their addresses.
     """
-    name, lacks_name = "", False
+    pending_name, previous_lacks_name = "", False
     for line in filter(str.strip, _with_whole_names(lines)):
-        is_single = line.count("@") == 1 and "," not in line.strip(", ")
+        has_one_address = line.count("@") == 1 and "," not in line.strip(", ")
         for person in read_line(line):
-            is_bare = is_single and "@" in person.address and not person.name
-            if name and is_bare and (occurs_in(name, person.address) or (" " in name and name.istitle())):
-                yield with_adjacent_name(person, [name])
-                name = ""
+            is_bare_address = has_one_address and "@" in person.address and not person.name
+            if (
+                pending_name
+                and is_bare_address
+                and (
+                    occurs_in(pending_name, person.address)
+                    or (" " in pending_name and pending_name.istitle())
+                )
+            ):
+                yield with_adjacent_name(person, [pending_name])
+                pending_name = ""
                 continue
-            if name:
-                yield PastedPerson("", name)
-            name = person.address if "@" not in line and not lacks_name and is_name(person.address) else ""
-            lacks_name = is_bare
-            if not name:
+            if pending_name:
+                yield PastedPerson("", pending_name)
+            pending_name = (
+                person.address
+                if "@" not in line and not previous_lacks_name and is_name(person.address)
+                else ""
+            )
+            previous_lacks_name = is_bare_address
+            if not pending_name:
                 yield person
-    if name:
-        yield PastedPerson("", name)
+    if pending_name:
+        yield PastedPerson("", pending_name)
 
 
 def _with_whole_names(lines: Sequence[str]) -> Iterator[str]:
@@ -108,10 +119,10 @@ def _with_whole_names(lines: Sequence[str]) -> Iterator[str]:
                 given_name_columns[len(cells)] = column
     for line in lines:
         cells = _CELL_END.split(line)
-        first = given_name_columns.get(len(cells), len(cells))
-        parts = cells[first : first + 2]
+        name_column = given_name_columns.get(len(cells), len(cells))
+        parts = cells[name_column : name_column + 2]
         if " " in "".join(parts) and all(map(is_name, parts)):
-            yield "\t".join([*cells[:first], " ".join(parts), *cells[first + 2 :]])
+            yield "\t".join([*cells[:name_column], " ".join(parts), *cells[name_column + 2 :]])
         else:
             yield line
 

@@ -35,7 +35,6 @@ class OpenedInvitation(NamedTuple):
     """An invitation loaded through its link, with its event and its current answer."""
 
     cached_event: CachedEvent
-    """The cached event."""
     view: EventView
     link: str
     invitation: Invitation
@@ -193,7 +192,9 @@ class InvitationAnswers:
             Filter(event, _ANSWERING, person=invitation.person),
             Filter(event, _ANSWERING, guest=invitation.person),
         ):
-            for registration in await self._queries.registrations(query, -1, limits.PAGE_MAX_ROWS):
+            for registration in await self._queries.registrations(
+                query, after=-1, limit=limits.PAGE_MAX_ROWS
+            ):
                 guests.add(registration)
                 registrations[registration.id] = registration
         return answer_of(invitation, guests), list(registrations.values())
@@ -203,7 +204,9 @@ class InvitationAnswers:
     ) -> None:
         cached_event, submitter = opened.cached_event, self._submitter
         key = f"{registration.id} version {registration.version} of {cached_event.event.version}"
-        identity = RequestIdentity("POST /i/{invitation} no", opened.link, key, False, Actor.REGISTRANT)
+        identity = RequestIdentity(
+            "POST /i/{invitation} no", opened.link, key, generated_key=False, actor=Actor.REGISTRANT
+        )
         envelope = submitter.envelope(
             identity, cached_event, Cancel(registration.id, declines=True), key.encode()
         )

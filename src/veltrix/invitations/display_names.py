@@ -59,17 +59,23 @@ def name_among(cells: Sequence[str], address: str, leading: int) -> str:
     """
     names = [name for cell in cells[: limits.PASTED_COLUMNS_MAX] if (name := display_name(cell, address))]
     names = [name for name in names if not any(map(str.isdigit, name))]
-    matching = [name for name in names if occurs_in(name, address)]
-    if leading > 1 and len(names) > 1 and matching in ([], names[:1]) and " " in names[0]:
-        is_whole = occurs_in(names[0].split()[-1], address)  # otherwise these may be two given names
-        return names[0] if is_whole else ""
-    if len(names) == 1 or (len(matching) == 1 and " " in matching[0]):
-        return (matching or names)[0]
-    if names and not matching and [name for name in names if " " in name] == names[:1]:
+    names_in_address = [name for name in names if occurs_in(name, address)]
+    if leading > 1 and len(names) > 1 and names_in_address in ([], names[:1]) and " " in names[0]:
+        has_family_name = occurs_in(names[0].split()[-1], address)  # otherwise these may be two given names
+        return names[0] if has_family_name else ""
+    if len(names) == 1 or (len(names_in_address) == 1 and " " in names_in_address[0]):
+        return (names_in_address or names)[0]
+    if names and not names_in_address and [name for name in names if " " in name] == names[:1]:
         return names[0]
     # Otherwise, look for a given name and a family name in two separate cells.
-    pair = matching if len(matching) == 2 else names[:2] if matching == names[:1] else names
-    if len(pair) != 2 or not _FAMILY_NAME.fullmatch(pair[1]) or (" " in pair[0] and not matching):
+    pair = (
+        names_in_address
+        if len(names_in_address) == 2
+        else names[:2]
+        if names_in_address == names[:1]
+        else names
+    )
+    if len(pair) != 2 or not _FAMILY_NAME.fullmatch(pair[1]) or (" " in pair[0] and not names_in_address):
         return ""
     may_be_reversed = fold_name(address).startswith(fold_name(pair[1]))
     return "" if may_be_reversed else " ".join(pair)[: limits.NAME_MAX_CHARS]

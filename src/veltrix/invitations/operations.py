@@ -147,7 +147,7 @@ class InvitationOperations:
                 await self._reviews.follow(event)
                 await self._store.add(event, first_number, invitations, selection.message)
         # The invitations are stored, so start the delayed job now, without waiting for it to finish.
-        return job_created(await self._jobs.run_now(job, 0), request.language)
+        return job_created(await self._jobs.run_now(job, wait_s=0), request.language)
 
     @Operation(
         "POST",

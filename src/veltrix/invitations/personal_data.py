@@ -1,6 +1,6 @@
 """Includes invitations in a person's data export and erasure, even if the person never registered.
 
-The `DataSubject` is that person, and each of its `presences` holds their data at one event (`entry`). A
+The `DataSubject` is that person, and each of its `presences` holds their data at one event. A
 person identified only by a registration link (`by_link`) gets no invitations in their export, because anybody
 can register with any address.
 """

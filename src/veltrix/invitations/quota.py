@@ -30,9 +30,11 @@ class InvitationQuota:
         def granted(used: int | None) -> int:
             return max(0, min(requested, per_day - (used or 0)))
 
-        def counted(used: int | None) -> int | None:
+        def updated_usage(used: int | None) -> int | None:
             """Return the new usage count, or None to leave the record unchanged."""
             return (used or 0) + granted(used) if granted(used) else None
 
         now_ms = self._clock.now_ms()
-        return granted(await self._records.update(organizer, str(end_ms), counted, now_ms, expires_ms=end_ms))
+        return granted(
+            await self._records.update(organizer, str(end_ms), updated_usage, now_ms, expires_ms=end_ms)
+        )

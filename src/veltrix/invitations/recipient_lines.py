@@ -71,7 +71,7 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
         yield from _parse_mailboxes(text)
         return
     separator, remaining_separators = separators[0], separators[1:]
-    cells, before = _split(text, separator), list[str]()
+    cells, pending_cells = _split(text, separator), list[str]()
     # A line with one address is a table row about one person. Otherwise names and addresses may alternate.
     is_row = sum("@" in cell for cell in cells) == 1
     is_alternating = "@" not in cells[0] and is_name(cells[0].strip('" '))
@@ -80,23 +80,23 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
             if _BROKEN_ADDRESS.search(cell):
                 yield PastedPerson("", cell.strip())
             elif cell.strip():
-                before.append(cell)
+                pending_cells.append(cell)
             continue
         entry = cell
-        if before and separator in ",|" and _continues(before[-1], cell):
-            entry, before = separator.join([*before, cell]), []
+        if pending_cells and separator in ",|" and _continues(pending_cells[-1], cell):
+            entry, pending_cells = separator.join([*pending_cells, cell]), []
         for position, person in enumerate(_parse_recipients(entry, remaining_separators)):
-            if position == 0 and not person.name and (is_row or (is_alternating and before)):
-                yield with_adjacent_name(person, before, cells[index + 1 :] if is_row else ())
-                before = []
+            if position == 0 and not person.name and (is_row or (is_alternating and pending_cells)):
+                yield with_adjacent_name(person, pending_cells, cells[index + 1 :] if is_row else ())
+                pending_cells = []
             elif separator == "\t" and is_alternating and not person.name:
                 yield person._replace(left_out=LeftOutReason.FURTHER)
             else:
                 yield person
-        yield from (PastedPerson("", rest.strip()) for rest in before)
-        before = []
+        yield from (PastedPerson("", unused_cell.strip()) for unused_cell in pending_cells)
+        pending_cells = []
     if not is_row:
-        yield from (PastedPerson("", rest.strip()) for rest in before)
+        yield from (PastedPerson("", unused_cell.strip()) for unused_cell in pending_cells)
 
 
 def _split(text: str, separator: str) -> list[str]:
@@ -169,5 +169,5 @@ def _from_bare_address(words: Sequence[str], address: str) -> PastedPerson:
     """Build a person from an address without angle brackets, whose adjacent words may not be a name."""
     text = " ".join(word for word in words if not (word.endswith(":") and _CONNECTIVE.fullmatch(word)))
     person = with_adjacent_name(PastedPerson("", address), [text] if text else [])
-    is_plain = is_name(text) and text.istitle()
-    return person._replace(name="") if person.is_doubtful and not is_plain else person
+    looks_like_name = is_name(text) and text.istitle()
+    return person._replace(name="") if person.is_doubtful and not looks_like_name else person

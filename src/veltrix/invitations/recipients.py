@@ -152,8 +152,8 @@ class RecipientSelector:
         pasted = read_people(body.addresses)
         while people := list(islice(pasted, _PASTED_AT_ONCE)):
             yield [
-                _Candidate(name, address, locale, is_doubtful=is_doubtful, left_out=left_out)
-                for name, address, is_doubtful, left_out in people
+                _Candidate(name, address, locale, is_doubtful=is_doubtful, left_out=skip_reason)
+                for name, address, is_doubtful, skip_reason in people
             ]
             await asyncio.sleep(0)
         # Past attendees opted in to news, but may have unsubscribed since.
@@ -164,8 +164,8 @@ class RecipientSelector:
         for index, past_event in enumerate(past_events):
             ids = await self._past_attendees.opted_in_ids(past_event)
             for start in range(0, len(ids), limits.EARLIER_READ_AT_ONCE):
-                part = ids[start : start + limits.EARLIER_READ_AT_ONCE]
-                contacts = await self._past_attendees.recipients(cached_event, past_events, index, part)
+                id_batch = ids[start : start + limits.EARLIER_READ_AT_ONCE]
+                contacts = await self._past_attendees.recipients(cached_event, past_events, index, id_batch)
                 yield [
                     _Candidate(contact.name, contact.email, contact.locale, categories)
                     for contact in contacts

@@ -68,7 +68,7 @@ class InvitationRemoval:
         yield
         if await self._queries.event(event.id) is None:
             # The event is deleted, so start the delayed job now, without waiting for it to finish.
-            await self._jobs.run_now(job, 0)
+            await self._jobs.run_now(job, wait_s=0)
 
     async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
         """Delete the last stored block of invitations, unless the event's deletion was refused.

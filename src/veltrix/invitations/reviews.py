@@ -124,9 +124,9 @@ class InvitationReviews:
             idempotency_key = f"change {changed_version}" if is_change else str(params.last)
             await self._jobs.start(key, self._sending, params, event=record.id, once=idempotency_key)
         if event is not None and await self._webhooks.endpoints_for(organizer, *_WEBHOOKS.values()):
-            guests, give_way = await self._answers.guest_list(event.id), self._jobs.create_throttle()
+            guests, throttle = await self._answers.guest_list(event.id), self._jobs.create_throttle()
             async for block in self._store.blocks(organizer, event.id):
-                await give_way()
+                await throttle()
                 await self._announce(event, block, guests)
         if event is None or now_ms >= event.spec.ends_ms():
             await self._records.remove(organizer, record.id)

@@ -134,7 +134,8 @@ class InvitationSender:
     async def step(self, context: _Context) -> int | None:
         """Send the next mails of one block, and return when the next step is due (0 means immediately).
 
-        Return None if the job is finished, which includes that the event no longer takes registrations.
+        Return None if the job is finished. Unless it mails a cancellation, it also ends once the event no
+        longer takes registrations.
         """
         params, progress = context.params, context.progress
         event, first = (
@@ -147,11 +148,15 @@ class InvitationSender:
         if wait_ms := await self._backlog.wait_ms(event.organizer, progress.last_action):
             return self._clock.now_ms() + wait_ms
         due = await self._due_invitations(context, event, block, first)
-        addresses = [
+        address_hashes = [
             email_hashes(self._links.signer, event.organizer, invitation.email)[0] for invitation in due
         ]
-        categories = await suppressed_categories(self._notification, event.organizer, addresses)
-        suppressed = {due[index].number for index, stopped in enumerate(categories) if INVITATIONS in stopped}
+        categories = await suppressed_categories(self._notification, event.organizer, address_hashes)
+        suppressed = {
+            due[index].number
+            for index, blocked_categories in enumerate(categories)
+            if INVITATIONS in blocked_categories
+        }
         sendable = [invitation for invitation in due if invitation.number not in suppressed]
         batch = (
             sendable
@@ -163,8 +168,8 @@ class InvitationSender:
         if len(batch) < len(sendable):
             progress.next_number = sendable[len(batch)].number
             return self._quota.next_day_ms()
-        is_full = len(due) == limits.INVITATIONS_PER_STEP
-        progress.next_number = due[-1].number + 1 if is_full else first_of_next_block(first)
+        reached_step_limit = len(due) == limits.INVITATIONS_PER_STEP
+        progress.next_number = due[-1].number + 1 if reached_step_limit else first_of_next_block(first)
         if progress.next_number > params.last:
             return None
         return self._clock.now_ms() + _PAUSE_MS if batch else 0
@@ -300,10 +305,10 @@ class InvitationSender:
                 event=event.id,
                 unsubscribe=unsubscribe,
             )
-        round_ = "cancelled" if message is None else len(invitation.mails)
+        key_suffix = "cancelled" if message is None else len(invitation.mails)
         if change.headline:
-            round_ = f"change {event.changes[-1].version}"
-        idempotency_key = f"invitation {event.id} {invitation.number} {round_}"
+            key_suffix = f"change {event.changes[-1].version}"
+        idempotency_key = f"invitation {event.id} {invitation.number} {key_suffix}"
         return await self._mailer.prepare(
             event.organizer, invitation.email, invitation.name, mail, idempotency_key
         )

@@ -177,10 +177,10 @@ async def _add_files(
 
 def _batches(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDocument]]]:
     """Yield up to two batches of documents at a time, all of the same event, to be rendered concurrently."""
-    begin = 0
-    while begin < len(documents):
-        candidates = documents[begin : begin + 2 * limits.INVOICES_TOGETHER]
-        of_event = [document for document in candidates if document.event is candidates[0].event]
-        begin += len(of_event)
-        half = (len(of_event) + 1) // 2
-        yield [batch for batch in (of_event[:half], of_event[half:]) if batch]
+    start = 0
+    while start < len(documents):
+        candidates = documents[start : start + 2 * limits.INVOICES_TOGETHER]
+        same_event = [document for document in candidates if document.event is candidates[0].event]
+        start += len(same_event)
+        half = (len(same_event) + 1) // 2
+        yield [batch for batch in (same_event[:half], same_event[half:]) if batch]

@@ -220,7 +220,7 @@ class BooksReader:
     async def _load_buyer(self, fact: FactPosition, order: str) -> tuple[Registration, Buyer]:
         """Return the registration as it was at `fact`, and the order's buyer.
 
-        Old versions of the rules did not record the buyer; the ticket holder at that time is used instead.
+        If no buyer was recorded, the ticket holder at that time is used instead.
         """
         queries, (partition, seq) = self._ports.queries, fact
         (numbered,) = await queries.facts(partition, seq - 1, 1)

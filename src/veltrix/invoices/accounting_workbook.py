@@ -53,7 +53,7 @@ _TRANSACTIONS: Final = {
     "date": _DAY, "provider": _TEXT, "kind": _TEXT, "reference": _TEXT, "transaction": _TEXT,
     "currency": _TEXT, "amount": _PRICE, "fee": _PRICE,
 }  # fmt: skip
-# The rows of the totals sheet that appear only if they are not zero. Those in `_SUMMED` always appear.
+# The rows of the totals sheet.
 _SUMMED_IF_ANY: Final = ("gifts", "credited", "chargebacks", "not_offset")
 _SUMMED: Final = (
     *("invoices", "cancellations", "payments", "refunds"),

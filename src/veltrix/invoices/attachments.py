@@ -82,7 +82,7 @@ class InvoiceAttachments:
         self._waiting: OrderedDict[str, _RenderRequest] = OrderedDict()
         self._rendered: OrderedDict[str, list[Attachment]] = OrderedDict()
         self._task: asyncio.Task[None] | None = None
-        self._per_mail_s = deque([_PER_MAIL_S] * _TIMED_BATCHES, _TIMED_BATCHES)
+        self._per_mail_s = deque([_PER_MAIL_S] * _TIMED_BATCHES, maxlen=_TIMED_BATCHES)
 
     def find(
         self,

@@ -60,7 +60,7 @@ class Bill:
     - `documents` are the invoices and credit notes, and `invoice` is the open invoice.
     - `lines` and `paid_minor` are the current charges and the paid amount of all parts.
     - `has_journal` is false while the event's partition still runs the old rules.
-    - `is_wished` means that an invoice was requested at checkout and is not issued yet.
+    - `has_pending_request` means that an invoice was requested at checkout and is not issued yet.
     """
 
     def __init__(self, order: str, parts: OrderParts, *, has_journal: bool) -> None:
@@ -129,11 +129,14 @@ class Bill:
 
     def is_requested_invoice_due(self) -> bool:
         """Whether the invoice that was asked for with the order can be issued now."""
-        wish, registrations = self.registration.invoice_wish, [part.registration for part in self.all_parts]
-        if wish is UNSET or not self.is_wished or self.parts.is_incomplete or not self.total_minor:
+        invoice_request, registrations = (
+            self.registration.invoice_wish,
+            [part.registration for part in self.all_parts],
+        )
+        if invoice_request is UNSET or not self.is_wished or self.parts.is_incomplete or not self.total_minor:
             return False
         is_sample = self.registration.has_sample_invoice or any(part.is_test_mode for part in registrations)
-        if is_sample or (wish.receipt and self.is_unpaid):
+        if is_sample or (invoice_request.receipt and self.is_unpaid):
             return False
         held = [
             registration for registration in registrations if registration.status is RegistrationStatus.HELD
@@ -143,14 +146,16 @@ class Bill:
 
     def sample_invoice(self) -> Invoice | None:
         """Return the sample that replaces the requested invoice once the order is paid in test mode."""
-        registration, wish, spec = (
+        registration, invoice_request, spec = (
             self.registration,
             self.registration.invoice_wish,
             self.cached_event.event.spec,
         )
-        if wish is UNSET or not (self.is_wished and registration.has_sample_invoice and self.paid_minor):
+        if invoice_request is UNSET or not (
+            self.is_wished and registration.has_sample_invoice and self.paid_minor
+        ):
             return None
-        own, others = self._compute_charges(wish.language, by_old_rules=not self.has_journal)
+        own, others = self._compute_charges(invoice_request.language, by_old_rules=not self.has_journal)
         starts, ends = service_time(spec, registration)
         return Invoice(
             0,
@@ -158,10 +163,10 @@ class Bill:
             local_day(registration.changed_ms, spec.time_zone).isoformat(),
             registration.seats[0].currency,
             (*own.lines, *others.lines),
-            spec.title.best(wish.language),
+            spec.title.best(invoice_request.language),
             starts,
             ends,
-            language=wish.language,
+            language=invoice_request.language,
             holder=1,
             paid_minor=self.paid_minor,
             order=self.order,

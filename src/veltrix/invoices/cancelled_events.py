@@ -75,7 +75,10 @@ class CancelledEvents:
         await self._work.run(poll_s=_POLL_S)
 
     async def _settle_page(self, record: Record[Settlement]) -> None:
-        """Settle the next page of registrations. Under old rules without accounts, only correct invoices."""
+        """Settle the next page of registrations.
+
+        Rules versions up to 10 lack `SettleAccount`, so there only the invoices are corrected.
+        """
         queries = self._ports.queries
         await queries.barrier()  # a former database primary may lack the event or its newest orders
         if await queries.event(record.id) is None:

@@ -170,24 +170,28 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
 
     An item is None if the retention period is over or the key is lost.
     """
-    boxes = [_boxes_of(registration) for registration in registrations]
-    key_ids = {box.key_id for payloads in boxes for box in payloads if box is not None}
+    payloads_by_registration = [_boxes_of(registration) for registration in registrations]
+    key_ids = {
+        payload.key_id for payloads in payloads_by_registration for payload in payloads if payload is not None
+    }
     keys = await vault.keys(sorted(key_ids)) if key_ids else {}
     decrypted: dict[str, InvoiceTexts | None] = {}
-    for registration, payloads in zip(registrations, boxes, strict=True):
-        for box in payloads:
-            if box is not None and box.key_id not in decrypted:
-                decrypted[box.key_id] = _decrypt_texts(box, registration.event, keys.get(box.key_id))
+    for registration, payloads in zip(registrations, payloads_by_registration, strict=True):
+        for payload in payloads:
+            if payload is not None and payload.key_id not in decrypted:
+                decrypted[payload.key_id] = _decrypt_texts(
+                    payload, registration.event, keys.get(payload.key_id)
+                )
     return [
         [
             None
-            if box is None
+            if payload is None
             else _with_about_date(
-                _with_order_details(decrypted[box.key_id], registration), invoice, registration
+                _with_order_details(decrypted[payload.key_id], registration), invoice, registration
             )
-            for invoice, box in zip(registration.invoices or (), payloads, strict=True)
+            for invoice, payload in zip(registration.invoices or (), payloads, strict=True)
         ]
-        for registration, payloads in zip(registrations, boxes, strict=True)
+        for registration, payloads in zip(registrations, payloads_by_registration, strict=True)
     ]
 
 
@@ -219,29 +223,30 @@ def _with_order_details(texts: InvoiceTexts | None, registration: Registration) 
 
 async def read_requested_invoice(vault: Vault, registration: Registration) -> InvoiceTexts | None:
     """Return the texts of an invoice that was requested but not issued yet."""
-    wish = registration.invoice_wish
-    if wish is UNSET:
+    invoice_request = registration.invoice_wish
+    if invoice_request is UNSET:
         return None
-    keys = await vault.keys([wish.box.key_id])
+    keys = await vault.keys([invoice_request.box.key_id])
     return _with_order_details(
-        _decrypt_texts(wish.box, registration.event, keys.get(wish.box.key_id)), registration
+        _decrypt_texts(invoice_request.box, registration.event, keys.get(invoice_request.box.key_id)),
+        registration,
     )
 
 
 def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:
     """Return the encrypted payload of each invoice: its own, or else that of the previous invoice."""
-    boxes: list[EncryptedPayload | None] = []
+    payloads: list[EncryptedPayload | None] = []
     for invoice in registration.invoices or ():
-        boxes.append(invoice.box if invoice.box is not UNSET else boxes[-1] if boxes else None)
-    return boxes
+        payloads.append(invoice.box if invoice.box is not UNSET else payloads[-1] if payloads else None)
+    return payloads
 
 
-def _decrypt_texts(box: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts | None:
+def _decrypt_texts(payload: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts | None:
     try:
-        plain = decrypt_content(box, event, key)
-        return None if plain is None else _decoder.decode(plain)
+        plaintext = decrypt_content(payload, event, key)
+        return None if plaintext is None else _decoder.decode(plaintext)
     except (DecryptionError, msgspec.DecodeError) as error:
-        _log.error("invoice_broken", key=box.key_id, error=str(error))
+        _log.error("invoice_broken", key=payload.key_id, error=str(error))
         return None
 
 

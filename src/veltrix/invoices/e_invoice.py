@@ -231,7 +231,7 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
     currency, account = invoice.currency, texts.account
     sums, total_minor = rate_sums(invoice.lines), invoice.total_minor()
     tax_minor = sum(rate.tax_minor for rate in sums)
-    owes_minor = total_minor if invoice.cancels else owed_minor(invoice)
+    due_minor = total_minor if invoice.cancels else owed_minor(invoice)
     taxes = [
         _node(
             "ram:ApplicableTradeTax",
@@ -258,8 +258,8 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
             _leaf("ram:TaxBasisTotalAmount", net),
             _leaf("ram:TaxTotalAmount", _amount(tax_minor, currency), f'currencyID="{currency}"'),
             _leaf("ram:GrandTotalAmount", _amount(total_minor, currency)),
-            _leaf("ram:TotalPrepaidAmount", _amount(total_minor - owes_minor, currency)),
-            _leaf("ram:DuePayableAmount", _amount(owes_minor, currency)),
+            _leaf("ram:TotalPrepaidAmount", _amount(total_minor - due_minor, currency)),
+            _leaf("ram:DuePayableAmount", _amount(due_minor, currency)),
         ),
         _node(
             "ram:InvoiceReferencedDocument",

@@ -146,7 +146,7 @@ class InvoiceService:
         )
 
     async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
-        """Return the buyer, or None if erased. The holder is used if old rules did not record the buyer."""
+        """Return the buyer, or None if erased. The holder is used if no buyer was recorded."""
         contact = await find_buyer(self._ports.queries, registration, bill.order)
         event, payload = (
             (contact.registration.event, contact.box) if contact else (registration.event, registration.box)
@@ -188,8 +188,8 @@ class InvoiceService:
         language of the current invoice, or else the buyer's preferred language.
         """
         is_test_mode = await self.uses_test_money(access)
-        may_sample = access.link is None or access.registration.is_test
-        if is_test_mode and (not may_sample or bill is None or not bill.accepts_sample_invoice):
+        may_get_sample = access.link is None or access.registration.is_test
+        if is_test_mode and (not may_get_sample or bill is None or not bill.accepts_sample_invoice):
             raise Problem("practice_invoice")
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
@@ -279,18 +279,17 @@ class InvoiceService:
     async def wish(
         self,
         cached_event: CachedEvent,
-        command: str,
+        command_id: str,
         body: RegisterBody,
         register: Register,
         locale: str,
-        dates: int,
-        moved: bool,
+        occurrence_count: int,
+        is_rebooking: bool,
     ) -> InvoiceWish:
         """Build the request for an invoice that is sent with a new order at checkout. Raises `Problem`.
 
-        The invoice is issued once something is charged. `command` is the command id, and `dates` the number
-        of occurrences ordered. `moved` marks a rebooking from another occurrence, for which a missing address
-        is accepted and requested later.
+        The invoice is issued once something is charged. For a rebooking from another occurrence, a missing
+        address is accepted and requested later.
         """
         event = cached_event.event
         details = await self.details.load(event.organizer)
@@ -301,8 +300,10 @@ class InvoiceService:
         currency = next(
             (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.may_cost), ""
         )
-        faults = list(_address_faults("/invoice", buyer, details, (currency, dates * sum(prices)), locale))
-        if faults and not moved:
+        faults = list(
+            _address_faults("/invoice", buyer, details, (currency, occurrence_count * sum(prices)), locale)
+        )
+        if faults and not is_rebooking:
             raise invalid_body(*faults)
         texts = _build_texts(details, buyer, body.contact.name.strip(), body.contact.email.strip())
         texts.account = _account(event.spec)
@@ -317,11 +318,15 @@ class InvoiceService:
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._choose_language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
-        await self.keys.keep_wish(event, command, key_id, texts.look.logo)
+        await self.keys.keep_wish(event, command_id, key_id, texts.look.logo)
         nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
-        payload = encrypt_content(plaintext, key, nonce, event.id, command, key_id)
+        payload = encrypt_content(plaintext, key, nonce, event.id, command_id, key_id)
         return InvoiceWish(
-            prefix, language, payload, receipt=details.receipts or UNSET, together=dates > 1 or UNSET
+            prefix,
+            language,
+            payload,
+            receipt=details.receipts or UNSET,
+            together=occurrence_count > 1 or UNSET,
         )
 
     async def _choose_language(self, event: Event, locale: str) -> str:
@@ -362,7 +367,7 @@ class InvoiceService:
         transfer, under which the person held it.
         """
 
-        def shown(invoice: Invoice | None, texts: InvoiceTexts | None) -> PersonInvoice:
+        def to_export(invoice: Invoice | None, texts: InvoiceTexts | None) -> PersonInvoice:
             years = self._settings.current.invoice_years
             return PersonInvoice(
                 registration.id,
@@ -377,15 +382,15 @@ class InvoiceService:
                 (texts and texts.buyer_email) or None,
             )
 
-        spans = [range(registration.held_since(holder), holder + 1) for holder in holders]
+        holder_ranges = [range(registration.held_since(holder), holder + 1) for holder in holders]
         invoices = [
-            shown(invoice, texts)
+            to_export(invoice, texts)
             for invoice, texts in await self.read(registration)
-            if any(invoice.holder in span for span in spans) and not invoice.received
+            if any(invoice.holder in span for span in holder_ranges) and not invoice.received
         ]
         requested = await read_requested_invoice(self._ports.vault, registration)
-        is_buyer = any(1 in span for span in spans)  # holder version 1 is the original buyer
-        return [*invoices, shown(None, requested)] if requested is not None and is_buyer else invoices
+        is_buyer = any(1 in span for span in holder_ranges)  # holder version 1 is the original buyer
+        return [*invoices, to_export(None, requested)] if requested is not None and is_buyer else invoices
 
     async def needs_address(self, bill: Bill) -> bool:
         """Whether an invoice that is issued now needs the buyer's address."""
@@ -430,8 +435,8 @@ def _buyer_version(bill: Bill) -> int | None:
     """
     if order_of(bill.registration) == bill.order:
         return bill.registration.holder
-    formers = bill.registration.former_holders or ()
-    return next((former.holder for former in formers if former.order == bill.order), None)
+    former_holders = bill.registration.former_holders or ()
+    return next((former.holder for former in former_holders if former.order == bill.order), None)
 
 
 def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language: str) -> None:

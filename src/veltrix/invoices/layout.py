@@ -230,21 +230,21 @@ class _InvoiceLayout:
             donated_minor = gift_minor(invoice, self._content)
             rows.append([words["worth"], self._amount(total_minor - donated_minor)])
             rows.append([words["gift"], self._amount(donated_minor)])
-        owes_minor = owed_minor(invoice)
-        if 0 < owes_minor < total_minor:
-            rows.append([words["paid"], self._amount(total_minor - owes_minor)])
-            rows.append([words["open"], self._amount(owes_minor)])
+        due_minor = owed_minor(invoice)
+        if 0 < due_minor < total_minor:
+            rows.append([words["paid"], self._amount(total_minor - due_minor)])
+            rows.append([words["open"], self._amount(due_minor)])
         return rows
 
     def _terms(self) -> str:
         invoice, words = self._invoice, self._words
-        owes_minor = owed_minor(invoice)
+        due_minor = owed_minor(invoice)
         if invoice.cancels:
             return ""
-        if not owes_minor:
+        if not due_minor:
             return str(words["thanks"]) if invoice.paid_minor else ""
         day = invoice.starts if invoice.due is UNSET else invoice.due
-        return str(words[self._how_to_pay()].format(amount=self._amount(owes_minor), day=self._day(day)))
+        return str(words[self._how_to_pay()].format(amount=self._amount(due_minor), day=self._day(day)))
 
     def _how_to_pay(self) -> str:
         """Return the key of the text that asks for payment.
@@ -252,12 +252,12 @@ class _InvoiceLayout:
         It says "before" the due day, because a hold may end just after midnight. Documents without `look` are
         from release 0.5 or earlier and keep their original wording.
         """
-        invoice, is_old = self._invoice, self._content.look is None
+        invoice, has_legacy_wording = self._invoice, self._content.look is None
         if invoice.due is not UNSET:
-            return "pay_until" if is_old or invoice.due <= invoice.date else "pay_before"
+            return "pay_until" if has_legacy_wording or invoice.due <= invoice.date else "pay_before"
         if not self._content.at_door:
             return "pay"
-        if is_old or (invoice.date <= invoice.starts and not self._content.any_day):
+        if has_legacy_wording or (invoice.date <= invoice.starts and not self._content.any_day):
             return "pay_at_door"
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 

@@ -110,7 +110,7 @@ class MonthlyReport:
     """The report of one month, built from all of an organizer's documents and the journal up to `position`.
 
     Under rules 10 or earlier, a transferred ticket got its own order but stayed on the previous holder's
-    invoice. `shares` maps each such order to the order of that invoice.
+    invoice. `invoiced_order_ids` maps each such order to the order of that invoice.
     """
 
     def __init__(
@@ -120,7 +120,7 @@ class MonthlyReport:
         position: Mapping[int, int],
         titles: Mapping[str, Text],
         documents: Iterable[ReportDocument],
-        shares: Mapping[str, str],
+        invoiced_order_ids: Mapping[str, str],
     ) -> None:
         self.month = month
         self.documents: list[ReportDocument] = []
@@ -128,6 +128,10 @@ class MonthlyReport:
         self.cash_entries: list[CashEntry] = []
         self.sales: list[ListedSale] = []
         self.has_old_layout = month in closed.closings and not closed.closings[month].closed_ms
+        """Whether the month's stored closing predates the field `closed_ms`.
+
+        Its export stays as it was then: without the `credited` total and the sheets added since.
+        """
         self._open_amounts: dict[tuple[str, str], OpenAmount] = {}
         self._held = Counter[tuple[str, str, str]]()
         """The money in accounts, by payment, registration and payer."""
@@ -136,7 +140,7 @@ class MonthlyReport:
         self._closed = closed
         self._position = position
         self._titles = titles
-        self._shares = shares
+        self._shares = invoiced_order_ids
         self._orders: dict[str, _InvoicedOrder] = {}
         self._sales = SalesFold()
         self._origins: dict[tuple[str, str], FactPosition] = {}
@@ -167,22 +171,22 @@ class MonthlyReport:
 
     def add_fact(self, rows: Sequence[JournalRow]) -> None:
         """Add all rows of one fact. Its sales count on the day on which its money moved, if any did."""
-        fact = rows[0]
-        if fact.seq > self._position.get(fact.partition, 0):
+        fact_row = rows[0]
+        if fact_row.seq > self._position.get(fact_row.partition, 0):
             return
         charges = [row.row for row in rows if isinstance(row.row, Charge)]
         entries = [row.row for row in rows if isinstance(row.row, Entry)]
-        day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact.row.day)
+        day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact_row.row.day)
         for charge in charges:
-            if (order := self._invoiced(charge.order)) and self._month_of(fact, charge.day) <= self.month:
+            if (order := self._invoiced(charge.order)) and self._month_of(fact_row, charge.day) <= self.month:
                 order.charged_minor += charge.amount_minor
         for row in rows:
             if isinstance(row.row, Entry):
                 self._add_entry(row, row.row)
             if self._month_of(row, row.row.day) <= self.month:
                 self._add_open_amount(row)
-        for sale in self._sales.apply(fact.registration, charges, entries):
-            self._add_sale(fact, day, sale)
+        for sale in self._sales.apply(fact_row.registration, charges, entries):
+            self._add_sale(fact_row, day, sale)
 
     def _add_open_amount(self, row: JournalRow) -> None:
         """Add a row to the open amounts: charges count for their order, and refunds for their payer."""
@@ -245,21 +249,21 @@ class MonthlyReport:
             self._sums[row.currency, "refunds" if entry.kind in REFUND_KINDS else "payments"] += amount_minor
             self.cash_entries.append(CashEntry(row, entry, origin))
 
-    def _add_sale(self, fact: JournalRow, day: str, sale: Sale) -> None:
-        order, month = self._invoiced(sale.order), self._month_of(fact, day)
+    def _add_sale(self, fact_row: JournalRow, day: str, sale: Sale) -> None:
+        order, month = self._invoiced(sale.order), self._month_of(fact_row, day)
         if order is None:
             if month == self.month:
-                self._uninvoiced[fact.currency, sale.tax_bp] += sale.amount_minor
-                self.sales.append(ListedSale(fact, day, sale))
-                self._sums[fact.currency, "overpaid"] -= sale.amount_minor
-        elif month < order.since and self._month_of(fact, order.since) == self.month:
-            self._uninvoiced[fact.currency, sale.tax_bp] -= sale.amount_minor
+                self._uninvoiced[fact_row.currency, sale.tax_bp] += sale.amount_minor
+                self.sales.append(ListedSale(fact_row, day, sale))
+                self._sums[fact_row.currency, "overpaid"] -= sale.amount_minor
+        elif month < order.since and self._month_of(fact_row, order.since) == self.month:
+            self._uninvoiced[fact_row.currency, sale.tax_bp] -= sale.amount_minor
             reversal = sale._replace(amount_minor=-sale.amount_minor)
-            self.sales.append(ListedSale(fact, order.documents[0].invoice.date, reversal))
+            self.sales.append(ListedSale(fact_row, order.documents[0].invoice.date, reversal))
             order.unpaid_minor -= sale.amount_minor
 
-    def _month_of(self, fact: JournalRow, day: str) -> str:
-        return self._closed.month_of_fact(day, fact.partition, fact.seq)
+    def _month_of(self, fact_row: JournalRow, day: str) -> str:
+        return self._closed.month_of_fact(day, fact_row.partition, fact_row.seq)
 
     def _invoiced(self, order_id: str) -> _InvoicedOrder | None:
         return self._orders.get(self._shares.get(order_id, order_id))
