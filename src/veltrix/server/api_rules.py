@@ -50,15 +50,19 @@ def apply_api_rules(
         if method != "GET" or not path.startswith(API):
             continue
         read = operation
-        changes = [by_route[other, path] for other in (*_EDITS, "DELETE") if (other, path) in by_route]
-        edit = next((change for change in changes if change.method in _EDITS), None)
+        writes = [
+            by_route[write_method, path]
+            for write_method in (*_EDITS, "DELETE")
+            if (write_method, path) in by_route
+        ]
+        edit = next((write for write in writes if write.method in _EDITS), None)
         # An editable resource gets an ETag, and the operations that change it get If-Match.
         if edit is not None and (edit.if_match or not edit.open_to):
             if not read.etag:
                 read, by_route[edit.method, path] = _with_etag(read, edit), _with_etag(edit, edit)
-            for change in changes:
-                if not change.if_match:
-                    by_route[change.method, path] = _with_if_match(by_route[change.method, path], read, locks)
+            for write in writes:
+                if not write.if_match:
+                    by_route[write.method, path] = _with_if_match(by_route[write.method, path], read, locks)
         if "items" in _response_fields(read) and all(param.name != "limit" for param in read.query):
             read = _with_paging(read)
         by_route[method, path] = _with_consistency(read, queries)
@@ -167,8 +171,8 @@ def _with_if_match(change: Operation, read: Operation, locks: Locks) -> Operatio
 
     async def handler(request: HttpRequest) -> Sendable:
         expected = request.if_match()
-        is_refused = request.key is None and not change.open_to  # by the handler
-        if expected is None or is_refused or (request.is_resumed and change.method == "POST"):
+        is_unauthorized = request.key is None and not change.open_to  # the handler rejects it
+        if expected is None or is_unauthorized or (request.is_resumed and change.method == "POST"):
             return await change.handler(request)
         resource = hashlib.sha256(request.scope["path"].encode()).hexdigest()[:32]
         async with locks.hold(request.key.organizer if request.key else "", f"edit-{resource}") as lock:

@@ -58,15 +58,12 @@ class App:
         operations: Iterable[Operation],
         middleware: Middleware,
         intake: Intake,
-        page: Callable[[Problem, HttpRequest], Awaitable[HttpResponse]],
+        render_error_page: Callable[[Problem, HttpRequest], Awaitable[HttpResponse]],
     ) -> None:
-        """Create the application.
-
-        `page` renders an error as HTML, for page routes and browsers outside the API.
-        """
+        """Create the application. `render_error_page` serves page routes, and browsers outside the API."""
         self._middleware = middleware
         self._intake = intake
-        self._page = page
+        self._page = render_error_page
         self._clock = clock
         self._random_bytes = random_bytes
         self._state = state

@@ -87,15 +87,15 @@ class FactFollower:
         self._gateway.progress[head.partition].record_rules_version(
             head.rules_version
         )  # orders need it during an outage
-        missing = self._missing.get(head.partition, 0)
-        if missing and self._next_expected.get(head.partition, 0) <= missing:
+        awaited_seq = self._missing.get(head.partition, 0)
+        if awaited_seq and self._next_expected.get(head.partition, 0) <= awaited_seq:
             self._forget(head.partition)
-            self._next_expected[head.partition] = missing + 1
+            self._next_expected[head.partition] = awaited_seq + 1
         # `relayed_seq` is the number of the last fact that was published to the feed.
-        behind = head.relayed_seq >= self._next_expected.get(head.partition, 0)
-        self._missing[head.partition] = head.relayed_seq if behind else 0
+        is_behind = head.relayed_seq >= self._next_expected.get(head.partition, 0)
+        self._missing[head.partition] = head.relayed_seq if is_behind else 0
 
     def _forget(self, partition: int) -> None:
         self._next_expected.pop(partition, None)
-        for forget in self._on_loss:
-            forget(partition)
+        for listener in self._on_loss:
+            listener(partition)

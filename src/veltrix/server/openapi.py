@@ -232,11 +232,9 @@ class OpenApiBuilder:
         body_types = {
             repr(body_type): body_type
             for operation in self._operations
-            for shape in (*operation.body, *operation.answers.values(), _UNDECIDED)
-            if shape is not None and shape.type is not None
-            for body_type in (
-                shape.type if isinstance(shape.type, tuple) else (shape.patch_of or shape.type,)
-            )
+            for body in (*operation.body, *operation.answers.values(), _UNDECIDED)
+            if body is not None and body.type is not None
+            for body_type in (body.type if isinstance(body.type, tuple) else (body.patch_of or body.type,))
         }
         types = [*body_types.values(), ProblemBody, RegistrationOut]
         schemas, self._components = schemas_of(types)
@@ -251,10 +249,10 @@ class OpenApiBuilder:
             paths[operation.path][operation.method.lower()] = self._operation(operation)
         tags = {tag for operation in self._operations for tag in tags_of(operation)}
         for name in {
-            shape.patch_of.__name__
+            body.patch_of.__name__
             for operation in self._operations
-            for shape in operation.body
-            if shape.patch_of
+            for body in operation.body
+            if body.patch_of
         }:
             if f'/{name}"'.encode() not in msgspec.json.encode([paths, self._components]):
                 del self._components[name]  # it is only sent as a patch
@@ -307,20 +305,18 @@ class OpenApiBuilder:
         if operation.body:
             entry["requestBody"] = {
                 "required": operation.body_required,
-                "content": {shape.media_type: self._request_content(shape) for shape in operation.body},
+                "content": {body.media_type: self._request_content(body) for body in operation.body},
             }
         return entry
 
-    def _request_content(self, shape: BodySchema) -> dict[str, Any]:
-        if shape.type is None:
-            return (
-                {"schema": _BINARY} if shape.example is None else {"schema": _TEXT, "example": shape.example}
-            )
-        if shape.patch_of is not None:
-            schema = merge_patch_schema(shape.patch_of.__name__, self._components)
+    def _request_content(self, body: BodySchema) -> dict[str, Any]:
+        if body.type is None:
+            return {"schema": _BINARY} if body.example is None else {"schema": _TEXT, "example": body.example}
+        if body.patch_of is not None:
+            schema = merge_patch_schema(body.patch_of.__name__, self._components)
         else:
-            schema = self._schemas[repr(shape.type)]
-        return {"schema": schema, "example": shape.example}
+            schema = self._schemas[repr(body.type)]
+        return {"schema": schema, "example": body.example}
 
     @staticmethod
     def _parameters(operation: Operation) -> Iterable[dict[str, Any]]:
@@ -351,7 +347,7 @@ class OpenApiBuilder:
     def _responses(self, operation: Operation) -> dict[str, Any]:
         responses: dict[str, Any] = {}
         shapes = {**operation.answers, 202: _UNDECIDED} if operation.waits else operation.answers
-        for status, shape in shapes.items():
+        for status, body in shapes.items():
             header_names = ["X-Trace-Id"]
             header_names += ["Location"] if status in (201, 202) else []
             header_names += ["Retry-After"] if status == 202 else []
@@ -362,13 +358,13 @@ class OpenApiBuilder:
             )
             header_names += ["Preference-Applied"] if operation.waits else []
             response: dict[str, Any] = {
-                "description": (shape.meaning if shape is not None else "") or "No content",
+                "description": (body.meaning if body is not None else "") or "No content",
                 "headers": _headers(
                     header_names, required=("X-Trace-Id", *(["Location"] * (status in (201, 202))))
                 ),
             }
-            if shape is not None:
-                response["content"] = self._response_content(shape) | _file_contents(shape.also)
+            if body is not None:
+                response["content"] = self._response_content(body) | _file_contents(body.also)
             responses[str(status)] = response
         if operation.always:
             responses["400"] = {
@@ -384,21 +380,21 @@ class OpenApiBuilder:
             responses.setdefault(str(status), self._problem_response(status, codes))
         return responses
 
-    def _response_content(self, shape: BodySchema) -> dict[str, Any]:
-        if shape.type is None or shape.media_type in ("text/event-stream", "application/x-ndjson"):
+    def _response_content(self, body: BodySchema) -> dict[str, Any]:
+        if body.type is None or body.media_type in ("text/event-stream", "application/x-ndjson"):
             schema: dict[str, Any] = dict(_TEXT)
-            if shape.type is not None:  # the type of each line, or of each event's data
+            if body.type is not None:  # the type of each line, or of each event's data
                 schema["contentMediaType"] = "application/json"
-                schema["contentSchema"] = self._schemas[repr(shape.type)]
-            example = file_example(shape.media_type)
-            if shape.type is not None:
-                value = self._examples.of(self._schemas[repr(shape.type)])
-                example = {"example": stream_example(shape.media_type, value)}
-            return {shape.media_type: {"schema": schema} | example}
-        one_of = shape.type if isinstance(shape.type, tuple) else (shape.type,)
+                schema["contentSchema"] = self._schemas[repr(body.type)]
+            example = file_example(body.media_type)
+            if body.type is not None:
+                value = self._examples.of(self._schemas[repr(body.type)])
+                example = {"example": stream_example(body.media_type, value)}
+            return {body.media_type: {"schema": schema} | example}
+        one_of = body.type if isinstance(body.type, tuple) else (body.type,)
         schemas = [self._schemas[repr(body_type)] for body_type in one_of]
-        schema = {"anyOf": schemas} if isinstance(shape.type, tuple) else schemas[0]
-        return {shape.media_type: {"schema": schema, "examples": dict(map(self._shared_example, schemas))}}
+        schema = {"anyOf": schemas} if isinstance(body.type, tuple) else schemas[0]
+        return {body.media_type: {"schema": schema, "examples": dict(map(self._shared_example, schemas))}}
 
     def _shared_example(self, schema: dict[str, Any]) -> tuple[str, dict[str, str]]:
         """Add a response's example to the shared components, and return its name and a reference to it."""
@@ -439,7 +435,11 @@ def _access_sentence(operation: Operation) -> str:
     required_key = f"a key with the scope `{operation.scope}`"
     if not operation.open_to:
         return f"Needs {required_key}."
-    audiences = [words for visitor, words in AUDIENCE_DESCRIPTIONS.items() if visitor in operation.open_to]
+    audiences = [
+        description
+        for audience, description in AUDIENCE_DESCRIPTIONS.items()
+        if audience in operation.open_to
+    ]
     if operation.scope is None:
         return f"Open to {' and '.join(audiences)}."
     if Audience.EVERYBODY in operation.open_to:

@@ -55,7 +55,7 @@ class RegistrationService:
         pages = page_renderer(base, features)
         public_events = PublicEvents(base, features, pages)
         self._preloader = public_events.preloader
-        waiting = WaitingPages(base.ports, base.state, base.submitter.random_bytes, base.meters, pages)
+        waiting_pages = WaitingPages(base.ports, base.state, base.submitter.random_bytes, base.meters, pages)
         loaders = argument_loaders(base.event_cache, features.registrations.actions)
         binder = OperationBinder(loaders, settings.body_max_bytes)
         operations = binder.bind(*all_handlers(base, features, pages, public_events, self._probes))
@@ -63,7 +63,7 @@ class RegistrationService:
             operations, base.ports.queries, base.stores.locks, settings.body_max_bytes
         )
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
-        idempotent = map(base.idempotency_keys.wrap_operation, map(waiting.wrap_operation, operations))
+        idempotent = map(base.idempotency_keys.wrap_operation, map(waiting_pages.wrap_operation, operations))
         documentation = binder.bind(self._api_docs, ManualPages(pages))
         self.app = App(
             base.ports.clock,
@@ -75,7 +75,7 @@ class RegistrationService:
             map(base.audit_log.wrap_operation, [*idempotent, *documentation]),
             self._middleware,
             base.submitter.gateway.intake,
-            waiting.render_problem,
+            waiting_pages.render_problem,
         )
         base.router.bind(self.app.paths)
 

@@ -249,15 +249,24 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
 
 
 def _bank_statements(base: Foundation, features: Features) -> list[object]:
-    ports, events, bookings, locks = base.ports, base.event_cache, base.booked_occurrences, base.stores.locks
+    ports, event_cache, bookings, locks = (
+        base.ports,
+        base.event_cache,
+        base.booked_occurrences,
+        base.stores.locks,
+    )
     queries, clock, refund_accounts = ports.queries, ports.clock, base.stores.refund_accounts
     history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
     unmatched = base.stores.unmatched_payments
     allocator = BookingTransferAllocator(queries, features.bookings.actions)
-    recorder = BankTransferRecorder(queries, clock, events, base.submitter, allocator, base.refund_accounts)
-    matcher = PaymentMatcher(queries, ports.vault, events, bookings, allocator)
-    returned = ReturnedRefunds(base.stores.refund_files, base.refund_accounts, features.bank_refunds.files)
-    planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts, returned)
+    recorder = BankTransferRecorder(
+        queries, clock, event_cache, base.submitter, allocator, base.refund_accounts
+    )
+    matcher = PaymentMatcher(queries, ports.vault, event_cache, bookings, allocator)
+    returned_refunds = ReturnedRefunds(
+        base.stores.refund_files, base.refund_accounts, features.bank_refunds.files
+    )
+    planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts, returned_refunds)
     importer = StatementImporter(
         queries,
         clock,
@@ -271,9 +280,11 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
     )
     reader = StatementReader(base.settings, base.isolation)
     return [
-        StatementOperations(ports, base.settings, base.signer, events, features.jobs.files, reader, importer),
+        StatementOperations(
+            ports, base.settings, base.signer, event_cache, features.jobs.files, reader, importer
+        ),
         UnmatchedPaymentOperations(
-            ports, events, locks, bookings, allocator, history, unmatched, recorder, returned
+            ports, event_cache, locks, bookings, allocator, history, unmatched, recorder, returned_refunds
         ),
     ]
 
@@ -281,7 +292,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
 def _lists(base: Foundation, features: Features) -> list[object]:
     """Lists, exports, printing, reports and imports."""
     people, isolation = base.people, base.isolation
-    printed = AttendeePrintData(base.ports.queries, base.signer, people, base.rows)
+    print_data = AttendeePrintData(base.ports.queries, base.signer, people, base.rows)
     designs = PrintDesigns(
         base.ports.documents,
         base.ports.clock,
@@ -300,12 +311,12 @@ def _lists(base: Foundation, features: Features) -> list[object]:
             base.links,
             base.event_cache,
             isolation,
-            printed,
+            print_data,
             designs,
             layouts,
             features.jobs.runner.create_throttle,
         ),
-        PrintPreviewOperations(base.event_cache, isolation, printed, layouts),
+        PrintPreviewOperations(base.event_cache, isolation, print_data, layouts),
         SummaryOperations(people, base.stores.invitations, base.ports.clock, base.ports.queries),
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),

@@ -51,7 +51,7 @@ def _rings(seed: bytes) -> str:
     rings = "".join(
         f'<circle r="{58 * ring}" stroke-opacity=".{34 - 3 * ring:02}" stroke-width="{12 + width // 12}" '
         f'stroke-dasharray="{60 + dash + 8 * ring} {40 + gap // 2}"/>'
-        for ring, (width, dash, gap) in enumerate(_triples(seed, 8), 1)
+        for ring, (width, dash, gap) in enumerate(_triples(seed, count=8), 1)
     )
     centre = f"{WIDTH // 4 + 2 * seed[0]} {HEIGHT // 4 + seed[1]}"
     return f'<g fill="none" stroke="#fff" transform="translate({centre})">{rings}</g>'
@@ -68,7 +68,7 @@ def _sun(seed: bytes) -> str:
 def _waves(seed: bytes) -> str:
     waves = "".join(
         f'<path d="M-{shift} {335 + 50 * row}q80-{30 + height // 12} 160 0{"t160 0" * 7}V600H0z"/>'
-        for row, (shift, height, _) in enumerate(_triples(seed, 5))
+        for row, (shift, height, _) in enumerate(_triples(seed, count=5))
     )
     return f'{_sun(seed)}<g fill="#0b1030" fill-opacity=".38">{waves}</g>'
 
@@ -87,7 +87,7 @@ def _hills(seed: bytes) -> str:
 def _discs(seed: bytes) -> str:
     discs = "".join(
         f'<circle cx="{120 * column + x // 3}" cy="{60 + 2 * y}" r="{60 + size * 2 // 3}"/>'
-        for column, (x, y, size) in enumerate(_triples(seed, 8))
+        for column, (x, y, size) in enumerate(_triples(seed, count=8))
     )
     return f'<g fill="#fff" fill-opacity=".13">{discs}</g>'
 
@@ -96,7 +96,7 @@ def _arches(seed: bytes) -> str:
     def stack(x: int, y: int, count: int) -> str:
         return "".join(f'<circle cx="{x}" cy="{y}" r="{85 * ring}"/>' for ring in range(1, count + 1))
 
-    rising, hanging = stack(100 + seed[0], HEIGHT, 6), stack(WIDTH - seed[1], 0, 4)
+    rising, hanging = stack(100 + seed[0], y=HEIGHT, count=6), stack(WIDTH - seed[1], y=0, count=4)
     return f'<g fill="#fff" fill-opacity=".08">{rising}{hanging}</g>'
 
 

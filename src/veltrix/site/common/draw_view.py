@@ -112,13 +112,15 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
     if draw is None or not entry or event.status is EventStatus.CANCELLED:
         return None
     is_open, place = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN, drawn_place(registration)
-    words, why_waiting = texts(fmt.language, "pages")["entry"], ""
+    entry_texts, why_waiting = texts(fmt.language, "pages")["entry"], ""
     is_winner = has_won(registration, event)
     # The last rank that got seats. Until the draw has finished, the entry's own rank stands in for it.
-    last_place = (progress.last_seated_place or 0) if progress and progress.finished_ms else place
+    last_winning_rank = (progress.last_seated_place or 0) if progress and progress.finished_ms else place
     if place and registration.status is RegistrationStatus.WAITLISTED:
-        has_run_out = 0 < last_place < place
-        why_waiting = words["last_seated" if has_run_out else "too_few"].format(place=fmt.count(last_place))
+        seats_ran_out = 0 < last_winning_rank < place
+        why_waiting = entry_texts["last_seated" if seats_ran_out else "too_few"].format(
+            place=fmt.count(last_winning_rank)
+        )
     return EntryView(
         code=short_entry(entry_id(registration.id)) if entry.listed else "",
         time=event_moment(draw.closes_ms, event.spec, fmt) if is_open else "",
@@ -151,31 +153,31 @@ def ended_entry_heading(registration: Registration, language: str) -> str:
 
 
 def refused_entry_status(refusal: str, language: str) -> tuple[str, str]:
-    """The heading and the lead of an entry that ended because its confirmation was refused."""
+    """Return the heading and explanation for an entry that ended because its confirmation was refused."""
     explanation = texts(language, "problems")[refusal]["detail"]
     return texts(language, "pages")["entry"]["refused"], explanation
 
 
 def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tuple[str, str]:
-    """The heading and the lead of an order that waits for its confirmation or its result."""
+    """Return the heading and explanation for an order that awaits its confirmation or the draw's result."""
     text, draw = texts(fmt.language, "pages"), event.spec.draw
-    words, phase = text["entry"], event.draw_phase(fmt.now_ms)
+    entry_texts, phase = text["entry"], event.draw_phase(fmt.now_ms)
     if event.status is EventStatus.ENDED:
         return text["status_over"], ""
     if registration.status is RegistrationStatus.UNVERIFIED:
         if draw is not None and phase is DrawPhase.OPEN:
             time = event_moment(draw.closes_ms, event.spec, fmt)
-            return text["mail_code_heading"], words["not_yet"].format(time=time)
-        return text["mail_code_heading"], "" if draw is None else words["confirm_late"]
+            return text["mail_code_heading"], entry_texts["not_yet"].format(time=time)
+        return text["mail_code_heading"], "" if draw is None else entry_texts["confirm_late"]
     if not (registration.entry and registration.entry.listed):
-        return words["late"], words["late_lead"]
+        return entry_texts["late"], entry_texts["late_lead"]
     if registration.entry.withdrew_late:
-        return words["withdrawn"], words["withdrawn_later"]
+        return entry_texts["withdrawn"], entry_texts["withdrawn_later"]
     if phase is DrawPhase.OPEN:
-        return words["entered"], ""
+        return entry_texts["entered"], ""
     if event.is_beacon_overdue(fmt.now_ms):
-        return words["entered"], words["overdue_lead"]
+        return entry_texts["entered"], entry_texts["overdue_lead"]
     # `given_up_ms` is set once the draw has stopped waiting for the beacon.
     has_given_up = event.draw is not None and event.draw.given_up_ms is not None
     awaits_beacon = phase is DrawPhase.CLOSED and draw is not None and draw.beacon and not has_given_up
-    return words["entered"], words["beacon_lead" if awaits_beacon else "drawing_lead"]
+    return entry_texts["entered"], entry_texts["beacon_lead" if awaits_beacon else "drawing_lead"]

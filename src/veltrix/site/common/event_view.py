@@ -296,15 +296,17 @@ def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool
         )
     if terms.transfer is not None and offers_transfer(spec, now_ms):
         deadline = text["pay_within_days"].format(count=terms.transfer.days)
-        usual_ms = now_ms + terms.transfer.days * limits.DAY_MS
-        due_ms = min(transfer_due_ms(spec, now_ms, usual_ms), spec.ends_ms())
-        if due_ms < usual_ms:
+        default_due_ms = now_ms + terms.transfer.days * limits.DAY_MS
+        due_ms = min(transfer_due_ms(spec, now_ms, default_due_ms), spec.ends_ms())
+        if due_ms < default_due_ms:
             deadline = Formatter(language, now_ms, read_later=True).deadline(due_ms, spec.time_zone, "by")
-        late = " " + text["pay_transfer_late"] if bank_transfer_is_late(spec, now_ms) else ""
-        hint, only = (
-            text[f"pay_transfer_{kind}"].format(deadline=deadline) + late for kind in ("hint", "only")
+        late_warning = " " + text["pay_transfer_late"] if bank_transfer_is_late(spec, now_ms) else ""
+        hint, sole_method_text = (
+            text[f"pay_transfer_{kind}"].format(deadline=deadline) + late_warning for kind in ("hint", "only")
         )
-        options.append(PaymentOption(PaymentMethod.TRANSFER.value, text["pay_transfer"], hint, only))
+        options.append(
+            PaymentOption(PaymentMethod.TRANSFER.value, text["pay_transfer"], hint, sole_method_text)
+        )
     if terms.at_door:
         at_door = PaymentOption(
             PaymentMethod.AT_DOOR.value, text["pay_at_door"], "", text["pay_at_door_only"]
@@ -393,8 +395,8 @@ def describe_changes(
     """One sentence for each change between the fingerprints `seen` and `terms` (the current one). Only the
     `chosen` ticket types are compared. `spec` has its texts in the reader's language."""
     language = fmt.language
-    words = texts(language, "pages")
-    venue = spec.venue.best(language) if spec.venue else words["no_place"]
+    page_texts = texts(language, "pages")
+    venue = spec.venue.best(language) if spec.venue else page_texts["no_place"]
     current_texts = {
         "title": spec.title.best(language),
         "when": fmt.when(spec.starts_ms(), spec.time_zone, spec.ends_ms()),
@@ -403,7 +405,7 @@ def describe_changes(
     seen_terms = {match[1]: match for match in _TERM_PATTERN.finditer(seen[:_FINGERPRINT_MAX_CHARS])}
     current_terms = {match[1]: match for match in _TERM_PATTERN.finditer(terms)}
     sentences = [
-        words[f"changed_{name}"].format_map(current_texts)
+        page_texts[f"changed_{name}"].format_map(current_texts)
         for name in ("title", "when", "where", "description")
         if name in seen_terms and seen_terms[name][2] != current_terms[name][2]
     ]
@@ -415,11 +417,12 @@ def describe_changes(
             ticket_type.title.best(language),
             fmt.price(ticket_type.price_minor, ticket_type.currency),
         )
+        # In a match, group 2 is the title's hash, 3 the price and 4 the currency.
         if old[2] != new[2]:
-            sentences.append(words["changed_ticket"].format(ticket=title))
+            sentences.append(page_texts["changed_ticket"].format(ticket=title))
         if old[4] in MINOR_DIGITS and old.groups()[2:] != new.groups()[2:]:
             old_price = fmt.price(int(old[3]), old[4])
-            sentences.append(words["changed_price"].format(ticket=title, price=price, before=old_price))
+            sentences.append(page_texts["changed_price"].format(ticket=title, price=price, before=old_price))
     return sentences
 
 

@@ -124,28 +124,29 @@ def assign_addons(
 
     Existing assignments are kept where possible. `tickets` maps indexes to ticket type keys.
     """
-    missing = {}
+    remaining_quantity = {}
     for addon in (addon for addon in addons if QUANTITY_PREFIX + addon.key in values):
-        missing[addon.key] = _quantity(values, addon.key)
-        for index, ticket in tickets.items():
+        remaining_quantity[addon.key] = _quantity(values, addon.key)
+        for index, type_key in tickets.items():
             name = addon_field(index, addon.key, addon.group)
-            if values.get(name) == addon.key and addon.fits(ticket) and missing[addon.key]:
-                missing[addon.key] -= 1
+            if values.get(name) == addon.key and addon.fits(type_key) and remaining_quantity[addon.key]:
+                remaining_quantity[addon.key] -= 1
             elif values.get(name) == addon.key:
                 del values[name]
     # Assign the add-ons that fit the fewest tickets first.
     for addon in sorted(addons, key=lambda addon: sum(map(addon.fits, tickets.values()))):
-        for index, ticket in tickets.items():
+        for index, type_key in tickets.items():
             name = addon_field(index, addon.key, addon.group)
-            if missing.get(addon.key) and addon.fits(ticket) and not values.get(name):
+            if remaining_quantity.get(addon.key) and addon.fits(type_key) and not values.get(name):
                 values[name] = addon.key
-                missing[addon.key] -= 1
-    return not any(missing.values())
+                remaining_quantity[addon.key] -= 1
+    return not any(remaining_quantity.values())
 
 
 def _earlier_step_among(keys: Iterable[str], type_key: str, spec: EventSpec) -> str:
-    later = spec.ticket_type(type_key)
-    return next((key for key in dict.fromkeys(keys) if later in price_steps(spec, key)), "")
+    """Return the first of `keys` that has `type_key` as one of its price steps, or ""."""
+    ticket_type = spec.ticket_type(type_key)
+    return next((key for key in dict.fromkeys(keys) if ticket_type in price_steps(spec, key)), "")
 
 
 def _renumber_tickets(values: dict[str, str], kept_indexes: list[int]) -> None:
@@ -394,11 +395,11 @@ def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool
     rendered_for = values.get(f"s{index}.drawn")
     if rendered_for is None:
         return False
-    ticket, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
-    offered = {ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(ticket)}
+    type_key, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
+    offered = {ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(type_key)}
     if not offered.issuperset(addons):
         return True
-    return not set(_visible_inputs(spec, ticket, addons)) <= set(
+    return not set(_visible_inputs(spec, type_key, addons)) <= set(
         _visible_inputs(spec, rendered_for.partition(" ")[0], rendered_for.split())
     )
 

@@ -89,8 +89,8 @@ class PageCache:
         else:
             entry = await self._render(key, render, sources, now_ms)
         # Proxies round to seconds and may keep a page one second longer. Browsers always revalidate.
-        shared_s = max(0, min(limits.PAGE_SHARED_S, (entry.sale_changes_ms - now_ms) / 1000 - 1))
-        return entry.content.respond(request, b"public, max-age=0, s-maxage=%d" % shared_s)
+        proxy_max_age_s = max(0, min(limits.PAGE_SHARED_S, (entry.sale_changes_ms - now_ms) / 1000 - 1))
+        return entry.content.respond(request, b"public, max-age=0, s-maxage=%d" % proxy_max_age_s)
 
     async def _render(
         self, key: _Key, render: Callable[[], Awaitable[RenderedPage]], sources: object, now_ms: int
@@ -117,8 +117,8 @@ class PageCache:
 
 
 def next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
-    edges = (edge for spec in events for edge in _sale_changes_ms(spec))
-    return min((edge for edge in edges if edge and edge > now_ms), default=float("inf"))
+    times_ms = (time_ms for spec in events for time_ms in _sale_changes_ms(spec))
+    return min((time_ms for time_ms in times_ms if time_ms and time_ms > now_ms), default=float("inf"))
 
 
 def _sale_changes_ms(spec: EventSpec) -> Iterator[int | None]:

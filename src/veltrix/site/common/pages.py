@@ -387,8 +387,8 @@ def awaits_online_payment(order: Registration) -> bool:
 
 def _page_languages(request: HttpRequest) -> tuple[str, ...]:
     """Return the languages in which the page is offered; all languages if it belongs to no organizer."""
-    of_organizer = LANGUAGES if request.branding is NO_BRANDING else request.branding.languages
-    return offered_languages(of_organizer, request.languages)
+    organizer_languages = LANGUAGES if request.branding is NO_BRANDING else request.branding.languages
+    return offered_languages(organizer_languages, request.languages)
 
 
 @lru_cache(maxsize=256)

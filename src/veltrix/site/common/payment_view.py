@@ -147,7 +147,7 @@ class CancellationPreview(NamedTuple):
     """The additional refunds (by method) and fees that cancelling some tickets would cause.
 
     - `is_undecided`: the organizer decides about the refund.
-    - `concerns_others`: a previous holder may be refunded.
+    - `refunds_previous_holder`: a previous holder may be refunded.
     - `has_paid`: the current holder has made a payment.
     - `owed_minor`: the refund that is already owed.
     - `lost_discount_minor`: the discount that the other tickets lose.
@@ -169,9 +169,13 @@ class CancellationPreview(NamedTuple):
 
 
 def preview_cancellation(
-    event: Event, registration: Registration, numbers: Set[int], now_ms: int, chargebacks: Mapping[str, int]
+    event: Event,
+    registration: Registration,
+    ticket_numbers: Set[int],
+    now_ms: int,
+    chargebacks: Mapping[str, int],
 ) -> CancellationPreview:
-    cancelled = if_cancelled(event, registration, numbers, now_ms)
+    cancelled = if_cancelled(event, registration, ticket_numbers, now_ms)
     before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
     others_before_minor = statement_of(event, registration).refundable_minor - before.refundable_minor
     owed = _refunds_by_method(before)
@@ -236,14 +240,14 @@ def paid_phrases(statement: Statement, fmt: Formatter, *, is_cancelled: bool = F
     sources = {line.payment.source for line in statement.payments}
     is_one_method = len(sources) == 1 and not statement.others_minor
     method = _METHODS.get(sources.pop(), _BY_HAND) if is_one_method else _BY_HAND
-    dated_minor = sum(refund.amount_minor for refund in statement.sent_refunds if refund.at_ms)
-    taken_minor = max(statement.charged_back_minor, min(statement.withdrawn_minor, statement.own_minor))
-    retained_minor = max(0, statement.fee_minor - (taken_minor - statement.charged_back_minor))
+    dated_refunds_minor = sum(refund.amount_minor for refund in statement.sent_refunds if refund.at_ms)
+    clawed_back_minor = max(statement.charged_back_minor, min(statement.withdrawn_minor, statement.own_minor))
+    retained_minor = max(0, statement.fee_minor - (clawed_back_minor - statement.charged_back_minor))
     amounts = {
         f"money_paid_{method}": statement.own_minor,
         "money_paid_by_others": statement.others_minor if statement.due_minor else 0,
-        "money_refunded": statement.refunded_minor if statement.refunded_minor != dated_minor else 0,
-        "money_charged_back": taken_minor,
+        "money_refunded": statement.refunded_minor if statement.refunded_minor != dated_refunds_minor else 0,
+        "money_charged_back": clawed_back_minor,
         "money_retained": retained_minor if is_cancelled else 0,
         "money_fee": 0 if is_cancelled else statement.fee_minor,
     }

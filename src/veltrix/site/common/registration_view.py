@@ -368,7 +368,9 @@ class RegistrationViewBuilder:
         return self._signer.invitation(order.event, order.invitation, order.person)
 
     def _has_late_slots(self) -> bool:
-        """Whether slots are still to come although the event is over, as earlier rules allowed."""
+        """Return whether the event has ended but still has upcoming slots, which older rules versions
+        allowed.
+        """
         spec, is_cancelled = self._event.spec, self._event.status is EventStatus.CANCELLED
         return not is_cancelled and spec.ends_ms() <= self._now_ms < extended_to_last_slot(spec).ends_ms()
 
@@ -545,8 +547,8 @@ class RegistrationViewBuilder:
             key = "lead_overdue" if registration.overdue_since_ms else key
             return status, heading, text[key].format(deadline=deadline)
         if status is RegistrationStatus.WAITLISTED:
-            alone = "lead_waitlisted" if self._waitlist_ahead else "lead_waitlisted_next"
-            lead = "lead_party_waitlisted" if len(registration.tickets()) > 1 else alone
+            single_key = "lead_waitlisted" if self._waitlist_ahead else "lead_waitlisted_next"
+            lead = "lead_party_waitlisted" if len(registration.tickets()) > 1 else single_key
             return status, heading, text[lead].format(count=(self._waitlist_ahead or 0) + 1)
         if status is RegistrationStatus.CANCELLED and all(
             ticket.passed_on is not UNSET for ticket in registration.seats

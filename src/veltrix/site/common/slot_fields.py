@@ -2,8 +2,8 @@
 
 A slot is a bookable time within an event, and a row is a sequence of slots for certain ticket types
 (`categories`). The fields `slot`, `slot1` and so on hold the tickets' entry times. Fields that begin with
-`s0.t.` hold the slots of the first ticket's add-ons, such as workshops. An add-on's value ends with `WAITS`
-if the page showed the slot as full.
+`s0.t.` hold the slots of the first ticket's add-ons, such as workshops. An add-on's value ends with
+`WAITLIST_SUFFIX` if the page showed the slot as full.
 """
 
 from __future__ import annotations

@@ -78,21 +78,23 @@ class SlotPicker:
     ) -> list[SlotGroup]:
         """Return the add-on slots that a ticket of this type can get in addition to those `booked`."""
         prices = {addon.key: addon.price if addon.full_minor else "" for addon in addons}
-        rows, by_time = [], defaultdict[tuple[int, int], list[SlotOption]](list)
+        row_groups, by_time = [], defaultdict[tuple[int, int], list[SlotOption]](list)
         for slots in self._rows(prices):
             first, row = slots[0], slots[0].row
-            is_used = (row.once or row.count == 1) and any(other.row.key == row.key for other in booked)
-            if is_used or not is_on_days_of(self._spec, ticket, first):
+            is_already_booked = (row.once or row.count == 1) and any(
+                other.row.key == row.key for other in booked
+            )
+            if is_already_booked or not is_on_days_of(self._spec, ticket, first):
                 continue
             options = [self._option(slot, chosen, booked, prices[row.categories[0]]) for slot in slots]
             if row.count > 1:
-                rows.append(self._row_group(prefix + row.key, options))
+                row_groups.append(self._row_group(prefix + row.key, options))
             else:
                 note = _joined(slot_place(first, self._fmt.language), options[0].note)
                 by_time[first.starts_ms, first.ends_ms].append(
                     options[0]._replace(label=options[0].name, note=note)
                 )
-        singles = [
+        single_slot_groups = [
             SlotGroup(
                 prefix + options[0].slot.row.key,
                 slot_time(self._spec, options[0].slot, self._fmt),
@@ -103,7 +105,7 @@ class SlotPicker:
             )
             for _, options in sorted(by_time.items())
         ]
-        return singles + rows
+        return single_slot_groups + row_groups
 
     def _rows(self, type_keys: Collection[str]) -> Iterator[list[Slot]]:
         for item in self._spec.programme:

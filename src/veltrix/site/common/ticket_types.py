@@ -69,10 +69,10 @@ class TicketTypeView(NamedTuple):
     - `before`: the full price as text, if the two differ.
     - `free`: the seats left in its scarcest pool.
     - `note`, `period`: texts about the availability and the end of the sale.
-    - `leads`: another ticket type follows this one.
+    - `has_successor`: another ticket type follows this one.
     - `choice`: set if buyers choose the price.
     - `steps`: this and later price steps on sale, each with the pools whose selling out ends the step.
-    - `coded`: the access code applies to it.
+    - `is_code_applied`: the access code applies to it.
     """
 
     key: str
@@ -344,9 +344,9 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
     if spec.needs_approval_for(tickets) or awaits_draw(view.event):
         return False
     ticket_types = filter(None, map(spec.ticket_type, tickets))
-    taken = Counter(pool for ticket_type in ticket_types for pool in ticket_type.pools)
-    is_short = any(pool.free < taken[pool.key] for pool in view.pools)
-    return is_short or (has_strict_waitlist(spec) and view.waiting > 0 and bool(taken))
+    needed_by_pool = Counter(pool for ticket_type in ticket_types for pool in ticket_type.pools)
+    lacks_seats = any(pool.free < needed_by_pool[pool.key] for pool in view.pools)
+    return lacks_seats or (has_strict_waitlist(spec) and view.waiting > 0 and bool(needed_by_pool))
 
 
 def free_by_pool(view: EventView) -> dict[str, int]:

@@ -68,7 +68,7 @@ def render_checkout(
     pages: Pages, request: HttpRequest, template: str, checkout: Checkout, feedback: Feedback, *,
     everybody: bool = False, **variables: Any,
 ) -> HttpResponse:  # fmt: skip
-    """Render a checkout step. With `everybody`, the page is cacheable and has no idempotency key."""
+    """Render a checkout step. With `is_shared`, the page is cacheable and has no idempotency key."""
     fmt, values, page_view, spec = (
         pages.formatter(request),
         checkout.values,

@@ -170,8 +170,10 @@ class Checkout:
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
         self.steps = ticket_types_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
         addons = [addon for addon in page_view.addons if addon.offer in ON_SALE]
-        people = {index: key for index, key in enumerate(self.steps) if not self._spec.is_donation(key)}
-        self._addons_fit = assign_addons(self.values, people, addons)
+        admission_types = {
+            index: key for index, key in enumerate(self.steps) if not self._spec.is_donation(key)
+        }
+        self._addons_fit = assign_addons(self.values, admission_types, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
@@ -275,7 +277,6 @@ class Checkout:
     def ticket_rows(self) -> list[TicketRow]:
         """One row per ticket type, omitting past and future price steps."""
         tickets = [ticket for ticket in self.page.tickets if ticket.offer is not TicketTypeAvailability.NEXT]
-        # `leads` means that another price step follows this ticket type.
         current = [
             ticket
             for ticket in tickets
@@ -295,27 +296,31 @@ class Checkout:
 
     def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
         steps = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
-        later = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
-        note, most = ticket_type.note, self.page.seats_most
+        next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
+        note, max_quantity = ticket_type.note, self.page.seats_most
         if ticket_type.offer is TicketTypeAvailability.FREE and (
             ticket_type.free > limits.FEW_TICKETS_LEFT
             or ticket_type.free > free_seats_for(self.view, ticket_type.key)  # its entry times have fewer
         ):
             note = ""
         if self.page.closed or ticket_type.offer not in ON_SALE:
-            most = 0
+            max_quantity = 0
         elif self._spec.waitlist is None:
             last_step = self._spec.ticket_type(next(reversed(ticket_type.steps), ticket_type.key))
-            most = min(most, seats_in_scarcest_pool(self._free, (last_step or ticket_type).pools))
-        later_price = later.price if later is not None and later.price != ticket_type.price else ""
-        size = ticket_type.admits or 1
+            max_quantity = min(
+                max_quantity, seats_in_scarcest_pool(self._free, (last_step or ticket_type).pools)
+            )
+        later_price = (
+            next_step.price if next_step is not None and next_step.price != ticket_type.price else ""
+        )
+        people_per_ticket = ticket_type.admits or 1
         return TicketRow(
             ticket_type,
             "" if self._spec.sells_passes else note,
             later_price,
-            chosen // size,
-            most // size,
-            self._prices(ticket_type, most),
+            chosen // people_per_ticket,
+            max_quantity // people_per_ticket,
+            self._prices(ticket_type, max_quantity),
         )
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
@@ -357,7 +362,6 @@ class Checkout:
         """
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
         uses_left = None if self.applied is None else self.applied.left
-        # `coded` means that the access code applies to the ticket type.
         is_shared = sum(row.category.coded for row in rows) > 1
         if uses_left is not None and uses_left < self.page.seats_most and is_shared:
             return False
@@ -384,9 +388,9 @@ class Checkout:
     @cached_property
     def seats(self) -> list[TicketForm]:
         # For each ticket, the index of the first ticket of its group, which carries the group's price.
-        firsts = first_seats(self._spec, self.steps)
-        covered = {firsts[line.ticket] for line in self.quote.lines if line.uses_code}
-        is_used_up = self.applied is not None and len(covered) == self.applied.left
+        group_leaders = first_seats(self._spec, self.steps)
+        groups_using_code = {group_leaders[line.ticket] for line in self.quote.lines if line.uses_code}
+        is_used_up = self.applied is not None and len(groups_using_code) == self.applied.left
         forms = [
             ticket_form(
                 self.values,
@@ -394,8 +398,8 @@ class Checkout:
                 step,
                 self.page,
                 offers_addons=self.offers_addons,
-                is_beyond_code=is_used_up and firsts[index] not in covered,
-                is_included=firsts[index] != index,
+                is_beyond_code=is_used_up and group_leaders[index] not in groups_using_code,
+                is_included=group_leaders[index] != index,
             )
             for index, step in enumerate(self.steps)
         ]
@@ -458,8 +462,8 @@ class Checkout:
                     usual=form.choice.usual
                 )
             elif not sells_at(ticket_type, price):
-                least = self._fmt.money(ticket_type.minimum_minor or 0, ticket_type.currency)
-                errors[f"s{index}.price_minor"] = self._text["price_too_low"].format(least=least)
+                minimum = self._fmt.money(ticket_type.minimum_minor or 0, ticket_type.currency)
+                errors[f"s{index}.price_minor"] = self._text["price_too_low"].format(least=minimum)
         return errors
 
     @property

@@ -42,10 +42,10 @@ NO_CODE: Final = AccessCodeCheck()
 
 
 class CodeChecks:
-    def __init__(self, clock: Clock, event_cache: EventCache, typed_codes: AccessCodeLookup) -> None:
+    def __init__(self, clock: Clock, event_cache: EventCache, code_lookup: AccessCodeLookup) -> None:
         self._clock = clock
         self._event_cache = event_cache
-        self._typed_codes = typed_codes
+        self._typed_codes = code_lookup
 
     async def check(self, request: HttpRequest, view: EventView, values: dict[str, str]) -> AccessCodeCheck:
         """Check the form's access code, first replacing `code` in `values` with any `new_code`.

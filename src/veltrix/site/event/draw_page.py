@@ -148,9 +148,15 @@ def _view(
     if is_revealed:
         caveats.append(words["limit" if proves_winners else "limit_of_order"])
     # Select the text keys of the explanation's sentences.
-    listed, limit = ("fixed", "proved") if proves_winners else ("listed", "limit")
-    source = "given_up" if proof.given_up_at else "beacon" if proof.chain_hash else "no_beacon"
-    sentences = ("sealed", listed, source, "both" if source == "beacon" else "alone", limit)
+    list_key, limitation_key = ("fixed", "proved") if proves_winners else ("listed", "limit")
+    source_key = "given_up" if proof.given_up_at else "beacon" if proof.chain_hash else "no_beacon"
+    sentence_keys = (
+        "sealed",
+        list_key,
+        source_key,
+        "both" if source_key == "beacon" else "alone",
+        limitation_key,
+    )
     return DrawView(
         event_title=event.spec.title.best(fmt.language),
         back=back,
@@ -165,7 +171,7 @@ def _view(
         place=own_entry.place if own_entry and entry else None,
         outcome=(own_entry and own_entry.published_outcome) or "",
         removals=words["steps"]["removals"].format(**proof.removals) if proof.removals else "",
-        explanation=[words["explanation"][sentence] for sentence in sentences],
+        explanation=[words["explanation"][sentence] for sentence in sentence_keys],
         steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry)),
         caveats=caveats,
         numbers=_numbers(proof, entry, words["labels"]),
@@ -192,20 +198,25 @@ def _steps(
 ) -> list[Step]:
     if proof.closed_at is None or proof.entries is None:
         return []
-    steps, zone = words["steps"], event.spec.time_zone
-    closed = f"{fmt.day(proof.closed_at, zone)}, {fmt.time(proof.closed_at, zone)}"
-    size = steps["entries"].format(count=fmt.count(proof.entries))
+    step_texts, zone = words["steps"], event.spec.time_zone
+    closing_time = f"{fmt.day(proof.closed_at, zone)}, {fmt.time(proof.closed_at, zone)}"
+    entry_count_text = step_texts["entries"].format(count=fmt.count(proof.entries))
     if proof.round is None or proof.signature is None:
-        beacon = steps["given_up" if proof.given_up_at else "no_beacon"], steps["alone"]
+        beacon = step_texts["given_up" if proof.given_up_at else "no_beacon"], step_texts["alone"]
     else:
-        source = steps["from_test" if "test_beacon" in weaknesses else "from_drand"]
-        claim = steps["beacon_first" if Weakness.PUBLISHED_LATE in weaknesses else "beacon"]
+        source = step_texts["from_test" if "test_beacon" in weaknesses else "from_drand"]
+        claim = step_texts["beacon_first" if Weakness.PUBLISHED_LATE in weaknesses else "beacon"]
         beacon = claim, source.format(time=fmt.time(protocol.round_time_ms(proof.round), zone))
-    listed = "own_entry" if has_entry else "list"
+    list_key = "own_entry" if has_entry else "list"
     return [
-        Step("secret", steps["secret"], steps["sealed"], steps["secret_failed"]),
-        Step("list", steps[listed], f"{closed} · {size}", steps[f"{listed}_failed"]),
-        Step("beacon", *beacon, steps["beacon_failed"]),
+        Step("secret", step_texts["secret"], step_texts["sealed"], step_texts["secret_failed"]),
+        Step(
+            "list",
+            step_texts[list_key],
+            f"{closing_time} · {entry_count_text}",
+            step_texts[f"{list_key}_failed"],
+        ),
+        Step("beacon", *beacon, step_texts["beacon_failed"]),
     ]
 
 

@@ -96,7 +96,7 @@ class PublicEventListPages:
         self._standalone_events = FallbackCache(self._load_standalone_events, clock, fresh_s, size)
         self._public_events = FallbackCache(self._load_public_events, clock, fresh_s, limits.PAGES_CACHED)
         self._all_series = FallbackCache(series.store.list_all, clock, fresh_s, size)
-        self._organizers = FallbackCache(queries.organizers, clock, fresh_s, 1)
+        self._organizers = FallbackCache(queries.organizers, clock, fresh_s, max_entries=1)
 
     async def preload(self, organizer: str, open_events: Sequence[EventView]) -> None:
         """Load what the lists need to show these events during an outage."""
@@ -299,9 +299,11 @@ class PublicEventListPages:
         return rows
 
     async def _listed_events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:
-        """The listed public events, the earliest first, from a short-lived cache. Raises `Problem`
-        unknown_event if the organizer has no public event. With `single`, only events outside any series, and
-        an empty result is no error."""
+        """Return the listed public events, the earliest first, from a short-lived cache.
+
+        Raises `Problem` unknown_event if the organizer has no public event. With `standalone_only`, return
+        only events outside any series, and do not raise.
+        """
         views = await (self._standalone_events if single else self._public_events).get(organizer)
         if not views and not single:
             raise Problem("unknown_event")

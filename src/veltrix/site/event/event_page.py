@@ -127,7 +127,7 @@ class EventPages:
         event_cache: EventCache,
         gateway: CommandGateway,
         codes: CodeChecks,
-        intake: RegisterHandler,
+        register_handler: RegisterHandler,
         pages: Pages,
         lists: PublicEventListPages,
         views: EventViews,
@@ -141,7 +141,7 @@ class EventPages:
         self._gateway = gateway
         self._codes = codes
         self._lists = lists
-        self._register_handler = intake
+        self._register_handler = register_handler
         self._pages = pages
         self._views = views
         self._availability = availability
@@ -406,7 +406,7 @@ class EventPages:
     ) -> HttpResponse | None:
         """Submit the registration, and redirect to what follows.
 
-        Returns None if the visitor must confirm first: the event's terms have changed, the caller `asks`
+        Returns None if the visitor must confirm first: the event's terms have changed, there is a notice
         about a price or the waitlist, or this browser recently registered the same address (then
         `values["registered"]` is set to the time). The buyer's reservation is replaced; one that was paid
         meanwhile is shown instead.
@@ -544,7 +544,7 @@ class EventPages:
     ) -> HttpResponse:  # fmt: skip
         """Render a checkout step, falling back to the ticket step if the selection cannot be ordered.
 
-        With `everybody`, the page is rendered for the shared cache and has no idempotency key.
+        With `is_shared`, the page is rendered for the shared cache and has no idempotency key.
         """
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
         values = _with_invitee(values, request.invitee)

@@ -104,9 +104,9 @@ class EventPreviewOperations:
             raise invalid_body(*faults)
         now_ms = self._ports.clock.now_ms()
         event = Event(event_id or _UNSAVED_EVENT_ID, key.organizer, spec, "", now_ms, now_ms)
-        pools = tuple(PoolView(pool.key, pool.capacity, 0, pool.capacity) for pool in spec.pools)
+        pools = tuple(PoolView(pool.key, pool.capacity, taken=0, free=pool.capacity) for pool in spec.pools)
         # An unsaved event has no waitlist and no position in the command log.
-        return await self._render(request, EventView(event, pools, 0, 0, 0))
+        return await self._render(request, EventView(event, pools, waiting=0, partition=0, next_offset=0))
 
     @Operation(
         "GET",

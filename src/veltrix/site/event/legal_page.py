@@ -28,8 +28,8 @@ class LegalPages:
         if name not in LEGAL_TEXTS or not (organizer.isascii() and organizer.isprintable()):
             raise Problem("not_found")
         await self._pages.load_branding(request, organizer)
-        is_typed = getattr(request.branding, name) == legal_path(organizer, name)
-        text = await self._texts.find(organizer, name) if is_typed else ""
+        links_to_this_page = getattr(request.branding, name) == legal_path(organizer, name)
+        text = await self._texts.find(organizer, name) if links_to_this_page else ""
         if not text:
             raise Problem("not_found")
         html = markdown_to_html(text)

@@ -73,7 +73,7 @@ class PosterOperations:
         event_cache: EventCache,
         brandings: BrandingStore,
         isolation: Isolation,
-        addresses: ShortLinkOperations,
+        short_links: ShortLinkOperations,
         images: ImageOperations,
         series: SeriesStore,
     ) -> None:
@@ -85,7 +85,7 @@ class PosterOperations:
         self._images = images
         # Runs the PDF and image rendering in a separate process.
         self._isolation = isolation
-        self._addresses = addresses
+        self._addresses = short_links
         self._preview_images = RecordStore(
             ports.documents, links.signer, ports.entropy, "preview", StoredPreviewImage
         )

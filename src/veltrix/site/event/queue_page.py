@@ -165,7 +165,7 @@ class QueuedRegistrationOperations:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         demand: DemandEstimator,
-        mail_reach: DeliverabilityChecker,
+        deliverability: DeliverabilityChecker,
         register: RegisterHandler,
         position_streams: QueuePositionStreams,
         hub: StreamHub,
@@ -179,9 +179,10 @@ class QueuedRegistrationOperations:
         self._register = register
         self._position_streams = position_streams
         self._hub = hub
-        self._deliverability = mail_reach
+        self._deliverability = deliverability
         self._tasks: set[asyncio.Task[HttpResponse]] = set()
-        # Starts the registration whose seats are being checked.
+        # While one order's seats are being checked, this callback submits that order. The next request calls
+        # it, so that it cannot overtake the order.
         self._start_pending: Callable[[], object] | None = None
 
     @Operation(

@@ -142,7 +142,7 @@ class Reservations:
         if not selection or view is None or view.waiting:
             return ""
         pools = without_reservation(view, order).pools
-        if event_view(event, "en", self._clock.now_ms(), pools, 0, None).closed:
+        if event_view(event, "en", self._clock.now_ms(), pools, waiting=0, applied_code=None).closed:
             return ""
         query = f"step=details&{selection}&payment={PaymentMethod.TRANSFER}"
         return f"/e/{event.organizer}/{event.spec.slug}?{query}"
@@ -153,12 +153,12 @@ class Reservations:
         The payment status is fetched from the provider first. The release command is refused if the order has
         changed since it was read.
         """
-        asked_ms = self._clock.now_ms()
+        check_started_ms = self._clock.now_ms()
         if (record := await self._payments.opened(cached_event.event.organizer, order)) is not None:
             was_open = record.value.stage is Stage.OPEN
             payment = (await self._payments.advance(record)).value
             # `looked_ms` is when the status was last fetched. Without a fresh status, the order may be paid.
-            is_unknown = was_open and payment.stage is Stage.OPEN and payment.looked_ms < asked_ms
+            is_unknown = was_open and payment.stage is Stage.OPEN and payment.looked_ms < check_started_ms
             if payment.stage is Stage.PAID or is_unknown:
                 return False
         key = f"{order.id} version {order.version}"

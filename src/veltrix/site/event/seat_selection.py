@@ -73,10 +73,10 @@ def checkout_map(
     if not pools or not occupancy.has_room_for(pools):
         return None
     # For each ticket, the index of the first ticket of its group.
-    firsts = first_seats(
+    group_leaders = first_seats(
         spec, (ticket_type.key for _, ticket_type, _ in _seated_tickets(spec, occupancy.hall, values))
     )
-    seats = occupancy.choose(pools, [values.get(field) for field in titles], firsts=firsts)
+    seats = occupancy.choose(pools, [values.get(field) for field in titles], firsts=group_leaders)
     tickets = list(map(MapTicket, titles, titles.values(), seats))
     return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
 

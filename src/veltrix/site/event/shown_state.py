@@ -25,12 +25,12 @@ def counted_seats(spec: EventSpec) -> int:
     return max(limits.FEW_TICKETS_LEFT + 1, spec.seats_per_registration)
 
 
-def shown_state(view: EventView, now_ms: int, counted: int | None, *, with_seats: bool) -> str:
+def shown_state(view: EventView, now_ms: int, seat_cap: int | None, *, with_seats: bool) -> str:
     """Serialize the displayed state as a prefix of the string that `isOutdated` in checkout_base.js builds.
 
-    `with_seats` includes the waitlist length and each pool's free seats, capped at `counted`.
+    `with_seats` includes the waitlist length and each pool's free seats, capped at `seat_cap`.
     """
-    free = (pool.free if counted is None else min(pool.free, counted) for pool in seats_out(view).pools)
+    free = (pool.free if seat_cap is None else min(pool.free, seat_cap) for pool in seats_out(view).pools)
     parts = (
         edition(view.event, now_ms),
         *((view.waiting, *free) if with_seats and not awaits_draw(view.event) else ()),

@@ -77,12 +77,12 @@ class SlotSelection:
             label, is_on_sale = slot_label(spec, slot, self._fmt), slot.is_on_sale(self._fmt.now_ms)
             if other := clashing_slot(slot, slots[:position]):
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
-            has_place, may_wait = is_on_sale and self._take(slot), is_on_sale and spec.waitlist is not None
+            has_room, may_wait = is_on_sale and self._take(slot), is_on_sale and spec.waitlist is not None
             # If the slot has room for only part of the group, the summary shows who is waitlisted.
             was_warned = slot.key + WAITS in self._values.values() or self._view.free_in(slot) > 0
-            if has_place:
+            if has_room:
                 self.granted[index].append(slot.row.categories[0])
             elif not (may_wait and was_warned):
                 self.faults.append(text["taken"].format(slot=label))
-            if has_place or may_wait:
-                self.lines[label, not has_place] += 1
+            if has_room or may_wait:
+                self.lines[label, not has_room] += 1

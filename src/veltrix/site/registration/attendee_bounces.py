@@ -38,9 +38,9 @@ class BouncedAttendee(NamedTuple):
 class BouncedAttendeesSection:
     """The part of the registration's page that lists the attendees whose ticket mail bounced."""
 
-    def __init__(self, vault: Vault, mail_reach: DeliverabilityChecker) -> None:
+    def __init__(self, vault: Vault, deliverability: DeliverabilityChecker) -> None:
         self._vault = vault
-        self._mail_reach = mail_reach
+        self._mail_reach = deliverability
 
     async def unreached(self, _: HttpRequest, access: RegistrationAccess) -> list[BouncedAttendee]:
         """List the attendees whose ticket mail bounced.
@@ -73,13 +73,13 @@ class AttendeeBouncePages:
         pages: Pages,
         registration_pages: RegistrationRenderer,
         corrections: CorrectionOperations,
-        friends: BouncedAttendeesSection,
+        bounces: BouncedAttendeesSection,
     ) -> None:
         self._vault = vault
         self._pages = pages
         self._registration_pages = registration_pages
         self._corrections = corrections
-        self._friends = friends
+        self._friends = bounces
 
     @html_page("POST", "/r/{link}/friend", "friendForm", Audience.CONTACT)
     async def correct_address(self, request: HttpRequest) -> HttpResponse:

@@ -314,10 +314,7 @@ class EmailChangeOperations:
     async def _send_confirmation_link(
         self, request: HttpRequest, access: RegistrationAccess, email: str, once: str = ""
     ) -> _SentMail:
-        """Validate the new address, and mail a confirmation link to it. Raises `Problem`.
-
-        `once` is an optional deduplication key for the mail.
-        """
+        """Validate the new address, and mail a confirmation link to it. Raises `Problem`."""
         registration, event = access.registration, access.cached_event.event
         faults = [*check_email("/email", email, self._settings.current.private_domains)]
         if faults:
