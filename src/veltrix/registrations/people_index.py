@@ -82,8 +82,7 @@ class _IndexEntry:
 
 @dataclass(slots=True)
 class _IndexedNote:
-    """A registration's note and tags as folded text. `number` is the note's version; `tags` maps each folded
-    tag to its original spelling."""
+    """A registration's note and tags as folded text. `tags` maps each folded tag to its original spelling."""
 
     number: int
     text: str
@@ -92,8 +91,7 @@ class _IndexedNote:
 
 @dataclass(slots=True)
 class _EventIndex:
-    """The index of one event. `loading` is the task of the initial load, `seq` the last fact applied, and
-    `noted_ms` the time of the last note change applied."""
+    """The index of one event, and how far it has applied facts and note changes."""
 
     seq: int
     event: Event | None = None
@@ -107,7 +105,7 @@ class _EventIndex:
     """The cached payments and refunds, newest first; None after an entry has changed."""
 
     def count(self, entry: _IndexEntry) -> None:
-        """Give an entry its statement, and add it to the totals."""
+        """Compute the entry's amounts owed and paid, and add the entry to the totals."""
         if self.event is not None and entry.registration.payment is not UNSET:
             statement = statement_of(self.event, entry.registration)
             entry.statement = without_test_money(self.event, entry.registration, statement)
@@ -162,7 +160,7 @@ class PeopleIndex:
             tags = set(map(fold_name, query.tags))
             tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
             entries = [entry for entry in entries if entry.registration.id in tagged]
-        seated = _seated_at(entries, query.text)
+        seat_matches = _seated_at(entries, query.text)
         for word, phonetic in search_words(query.text):
             note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
             # The newline anchors the word at the start of a code. NUL matches no code.
@@ -173,7 +171,7 @@ class PeopleIndex:
                 if word in entry.text
                 or phonetic in entry.text
                 or code in entry.codes
-                or (seated and entry.registration.id in seated)
+                or (seat_matches and entry.registration.id in seat_matches)
                 or (note_matches and entry.registration.id in note_matches)
             ]
         if query.answer is not None:
@@ -189,18 +187,18 @@ class PeopleIndex:
         if row_filter != Filter(row_filter.event):
             entries = [entry for entry in entries if row_filter.matches(entry.registration)]
         if index.event is not None and index.event.spec.draw is not None:  # a draw changes arrival numbers
-            order = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
-            entries.sort(key=attrgetter(order), reverse=True)
+            sort_attribute = "registration.undrawn_arrival" if query.undrawn_order else "registration.arrival"
+            entries.sort(key=attrgetter(sort_attribute), reverse=True)
         page = entries[query.offset :][: query.limit]
         return PeopleFound(tuple(entry.registration.id for entry in page), len(entries), complete)
 
     async def totals(self, event: str) -> Totals:
         index, complete = await self._updated_index(event)
-        names: dict[str, str] = {}
+        tag_spellings: dict[str, str] = {}
         for note in index.notes.values():
-            names |= note.tags
+            tag_spellings |= note.tags
         counts = Counter(tag for note in index.notes.values() for tag in note.tags)
-        tags = {names[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
+        tags = {tag_spellings[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
         metadata_counts = Counter(key for entry in index.entries.values() for key, _ in entry.metadata)
         duplicates, metadata = (
             len(_duplicate_entries(index.entries.values())),
@@ -319,8 +317,8 @@ class PeopleIndex:
         index.event = fact.event_after
         for entry in index.entries.values() if fact.kind is FactKind.EVENT_CANCELLED else ():
             if PaymentState.DUE in entry.payment_states:
-                # Subtract the old amounts (-1), then count the registration again.
-                index.totals.add(entry.registration, entry.statement, -1)
+                # Subtract the old amounts, then count the registration again.
+                index.totals.add(entry.registration, entry.statement, times=-1)
                 index.count(entry)
 
     def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
@@ -335,7 +333,7 @@ class PeopleIndex:
             registration = entry.registration
             if person == registration.person or any(ticket.person == person for ticket in registration.seats):
                 if entry.report_answers is not None:
-                    index.report.add(registration, entry.report_answers, -1)
+                    index.report.add(registration, entry.report_answers, times=-1)
                     index.report.add(registration, ())
                     entry.report_answers = ()
                 entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
@@ -357,9 +355,9 @@ class PeopleIndex:
             previous = index.entries.get(registration.id)
             if previous is None or previous.registration.version <= registration.version:
                 if previous is not None:
-                    index.totals.add(previous.registration, previous.statement, -1)
+                    index.totals.add(previous.registration, previous.statement, times=-1)
                     if previous.report_answers is not None:
-                        index.report.add(previous.registration, previous.report_answers, -1)
+                        index.report.add(previous.registration, previous.report_answers, times=-1)
                 if registration.status is RegistrationStatus.DELETED:
                     index.entries.pop(registration.id, None)
                     index.movements = None
@@ -396,7 +394,7 @@ class PeopleIndex:
         event, person = registration.event, registration.person
         status_by_version = {
             fact.fact.registration.version: fact.fact.registration.status
-            for _, fact in await self._queries.history(event, person, -1, limits.PAGE_MAX_ROWS)
+            for _, fact in await self._queries.history(event, person, after=-1, limit=limits.PAGE_MAX_ROWS)
             if fact and fact.fact.registration and fact.fact.registration.id == registration.id
         }
         cancelled_versions = [

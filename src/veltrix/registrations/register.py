@@ -90,22 +90,20 @@ def validate_registration(
 ) -> tuple[str, int]:
     """Validate a registration, and return the canonical e-mail address and the form version.
 
-    Raises `Problem`.
-
-    If `incomplete` is set, required questions may be unanswered. If `named` is set, each ticket needs an
-    attendee name. `moved` marks a rebooking from another occurrence, which was accepted before, so validation
-    errors are ignored. `unmailed` means that no ticket is mailed, so the contact's address may be empty.
+    If `incomplete` is set, required questions may be unanswered. With `needs_names`, each ticket needs an
+    attendee name. Raises `Problem` for validation errors, except in a rebooking from another occurrence,
+    whose data was accepted before.
     """
     email, faults = check_register(body, private_domains)
     if unmailed and not body.contact.email:
         faults = [fault for fault in faults if fault.field != "/contact/email"]
     version = form.version if body.form_version is None else body.form_version
-    answered = bool(body.answers)
+    has_answers = bool(body.answers)
     for ticket in body.seats:
-        answered = answered or bool(ticket.answers)
+        has_answers = has_answers or bool(ticket.answers)
     # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
-    if (answered or form.questions) and version == form.version:
+    if (has_answers or form.questions) and version == form.version:
         ticket_types = [
             () if spec.is_donation(ticket.category) else (ticket.category, *dict(ticket.all_addons()))
             for ticket in body.seats
@@ -113,7 +111,7 @@ def validate_registration(
         faults += check_answers(
             form, body.answers, [ticket.answers or {} for ticket in body.seats], ticket_types
         )
-    if answered:
+    if has_answers:
         faults += check_limits(
             form, spec.starts_local, body.answers, (ticket.answers or {} for ticket in body.seats)
         )
@@ -190,23 +188,23 @@ class RegisterHandler:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         demand: DemandEstimator,
-        typed_codes: AccessCodeLookup,
+        access_codes: AccessCodeLookup,
         series_reader: SeriesReader,
         online_sales: OnlineSales,
         invitations: InvitationLinks,
         files: AnswerFileStore,
-        wish: InvoiceWishBuilder | None,
+        build_invoice_request: InvoiceWishBuilder | None,
     ) -> None:
         self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._submitter = submitter
         self._demand = demand
-        self._typed_codes = typed_codes
+        self._typed_codes = access_codes
         self._series_reader = series_reader
         self._online_sales = online_sales
         self._invitations = invitations
-        self._wish = wish
+        self._wish = build_invoice_request
         self._files = files
 
     @Operation(
@@ -273,14 +271,16 @@ class RegisterHandler:
         self,
         request: HttpRequest,
         body: RegisterBody,
-        standing: QueueEntry | None = None,
+        queue_entry: QueueEntry | None = None,
         shown_total_minor: int | None = None,
     ) -> HttpResponse:
-        """Submit a parsed registration and respond with its decision. `standing` is filled in for a caller
-        that tracks the request's queue position."""
+        """Submit a parsed registration and respond with its decision.
+
+        `queue_entry` is filled in for a caller that tracks the request's queue position.
+        """
         event_id = request.params["event"]
         # Under load, the request waits in a queue here.
-        await self._submitter.gateway.intake.wait_for_turn(event_id, standing)
+        await self._submitter.gateway.intake.wait_for_turn(event_id, queue_entry)
         identity = self._submitter.request(request, REGISTER)
         cached_event = self._event_cache.get_cached(event_id) or await self._event_cache.find(event_id)
         if request.key is not None:  # organizers need no access code, and may register at any time
@@ -313,11 +313,11 @@ class RegisterHandler:
         await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
         # Count the requested tickets for the estimate of current demand.
         self._demand.add(event_id, [ticket.category for ticket in body.seats])
-        if standing is not None:
-            standing.email = body.contact.email
-            standing.command, standing.fingerprint = envelope.id, envelope.fingerprint
+        if queue_entry is not None:
+            queue_entry.email = body.contact.email
+            queue_entry.command, queue_entry.fingerprint = envelope.id, envelope.fingerprint
         return await self._submitter.submit(
-            request, identity, envelope, cached_event.partition, queue_entry=standing
+            request, identity, envelope, cached_event.partition, queue_entry=queue_entry
         )
 
     async def _check_may_arrange(
@@ -331,6 +331,7 @@ class RegisterHandler:
         if body.paid is True and body.arrangement not in (UNSET, Arrangement.PAY_LATER):
             raise invalid_body(FieldFault("/paid", "nothing_to_pay"))
         field = "/paid" if body.paid is True else "/arrangement" if body.arrangement else ""
+        # These fields need the rules version that introduced the money journal.
         if field and not await self._submitter.gateway.has_journal(cached_event.partition):
             raise invalid_body(FieldFault(field, "needs_upgrade"))
 
@@ -404,9 +405,9 @@ class RegisterHandler:
     ) -> Envelope:
         """Build the `Register` command, with encrypted personal data. Raises `Problem`.
 
-        `incomplete`: required questions may be unanswered. `quiet`, `listed`, `instead_of` and `entry_before`
-        are stored with the personal data: see `Person`. `dates`: the number of occurrences in the booking,
-        all of which are on the invoice. `command_id` replaces the one that follows from `request`.
+        `incomplete` allows missing answers. `quiet` suppresses the confirmation mail; `listed` replaces it
+        with one mail for a booking of `dates` occurrences, whose first command is `first_date`. In a
+        rebooking, `instead_of` is the original occurrence and `entry_before` its calendar entry.
         """
         event = cached_event.event
         await self._check_sold_separately(
@@ -426,7 +427,7 @@ class RegisterHandler:
         person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
         person.quiet, person.listed, person.entry, person.instead_of = quiet, listed, entry_before, instead_of
         record_permissions(person, form, form_version)
-        guests = await self._split_off_guests(cached_event, body, person, email, (command_id, form_version))
+        guests = await self._split_off_guests(cached_event, body, person, email, command_id, form_version)
         register = Register(
             hashes.person(email or command_id),  # each guest without an address is a distinct person
             encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
@@ -447,7 +448,7 @@ class RegisterHandler:
         return envelope
 
     def _validate(
-        self, event: Event, body: RegisterBody, source: Source, incomplete: bool, moved: bool
+        self, event: Event, body: RegisterBody, source: Source, incomplete: bool, is_rebooking: bool
     ) -> tuple[Form, str, int]:
         """Return the form that applies to `source`, and the results of `validate_registration` for it."""
         # Organizers and imported lists may use choices that are no longer offered.
@@ -462,7 +463,7 @@ class RegisterHandler:
             self._settings.current.private_domains,
             incomplete=incomplete,
             named=needs_names,
-            moved=moved,
+            moved=is_rebooking,
             unmailed=source is Source.ORGANIZER and body.mail is False,
         )
         return form, email, form_version
@@ -503,12 +504,13 @@ class RegisterHandler:
         body: RegisterBody,
         person: Person,
         contact_email: str,
-        bound_to: tuple[str, int],
+        command_id: str,
+        form_version: int,
     ) -> tuple[Guest | None, ...] | None:
         """Move the data of guests (attendees with their own e-mail address) out of `person`, and encrypt each
         guest's data under its own key.
 
-        `contact_email` is the contact's canonical address, `bound_to` the command id and the form version.
+        `contact_email` is the contact's canonical address.
         Returns one item per ticket; None if there are no guests or the partition's rules version does not
         support them.
         """
@@ -527,7 +529,7 @@ class RegisterHandler:
                 ticket.attendee.name.strip(), cleaned_email(ticket.attendee.email or ""), person.locale
             )
             guest.answers, guest.quiet = ticket.answers or {}, person.quiet
-            record_permissions(guest, cached_event.event.spec.form, bound_to[1])
+            record_permissions(guest, cached_event.event.spec.form, form_version)
             person.attendees[index] = None
             if person.seat_answers:
                 person.seat_answers[index] = None
@@ -535,6 +537,6 @@ class RegisterHandler:
                 self._submitter.reserve.take_now() or await self._submitter.reserve.take()
             )  # a new key
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-            payload = encrypt_person(guest, key, nonce, event_id, bound_to[0], key_id, bound_to[1])
+            payload = encrypt_person(guest, key, nonce, event_id, command_id, key_id, form_version)
             guests.append(Guest(cached_event.hashes.person(email), payload))
         return tuple(guests) if any(guests) else None

@@ -105,11 +105,13 @@ class ReportTotals:
             sorted({item_state for item_states in tickets.values() for item_state in item_states})
         )
         self._count(
-            _AnswerGroup(False, all_states, unpaid), report_answers[0] if report_answers else (), times
+            _AnswerGroup(ticket=False, places=all_states, unpaid=unpaid),
+            report_answers[0] if report_answers else (),
+            times,
         )
         for number, item_states in enumerate(tickets.values(), start=1):
             answers = report_answers[number] if number < len(report_answers) else ()
-            self._count(_AnswerGroup(True, tuple(item_states), unpaid), answers, times)
+            self._count(_AnswerGroup(ticket=True, places=tuple(item_states), unpaid=unpaid), answers, times)
 
     def _count(self, group: _AnswerGroup, answers: tuple[AnswerPair, ...], times: int) -> None:
         counts = self._answers[group]
@@ -131,7 +133,7 @@ class ReportTotals:
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
                 counted = row if is_ticket or query.category else [0, 0, 0, 0, row[_AMOUNT]]
                 _add_sales(days.setdefault(day, Sales()), counted)
-        everybody = {False: Standing(), True: Standing()}
+        totals = {False: Standing(), True: Standing()}  # keyed by `per_ticket`
         answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
             state = group.best_state(query.category)
@@ -139,7 +141,7 @@ class ReportTotals:
                 continue
             for (question, value), count in counts.items():
                 head_count = (
-                    answers[question].setdefault(value, Standing()) if question else everybody[group.ticket]
+                    answers[question].setdefault(value, Standing()) if question else totals[group.ticket]
                 )
                 if state == _WAITING:
                     head_count.waiting += count
@@ -147,7 +149,7 @@ class ReportTotals:
                     head_count.places += count
                     head_count.unpaid += count * group.unpaid
         top_answers = {question: _top_answers(values) for question, values in answers.items()}
-        return Counts(sales, days, everybody[False], everybody[True], top_answers)
+        return Counts(sales, days, totals[False], totals[True], top_answers)
 
 
 def report_answers_of(registration: Registration, data: PersonalData) -> ReportAnswers:
@@ -225,7 +227,7 @@ def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
 
 
 def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
-    """Return the part of a ticket's price that was paid with a test key."""
+    """Return the part of a ticket's price that was paid in test mode, without real money."""
     account = registration.account
     if account is UNSET or not (test_payments := account.test_payments):
         return 0

@@ -168,8 +168,8 @@ def _sales_of(ticket_type: TicketType, sales: Sales, language: str) -> TicketSal
     )
 
 
-def _head_counts(standing: Standing) -> tuple[int, int, int]:
-    return standing.places, standing.unpaid, standing.waiting
+def _head_counts(counts: Standing) -> tuple[int, int, int]:
+    return counts.places, counts.unpaid, counts.waiting
 
 
 def _question_totals(

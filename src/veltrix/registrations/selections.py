@@ -120,7 +120,7 @@ SELECTION: Final = tuple(param.name for param in (*FILTERS, *SEARCHES))
 async def select_registration_ids(
     people: PeopleSearch, signer: Signer, event: Event, parameters: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return the ids of all registrations that are in a selection now, by `Registration.undrawn_arrival`.
+    """Return the ids of all registrations that are in a selection now, in their order before any draw.
 
     Waits until the search index has loaded the event. Raises `Problem` for an invalid parameter, and
     `Unavailable`.

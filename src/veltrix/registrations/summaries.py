@@ -129,18 +129,18 @@ class SummaryOperations:
     )
     async def summary(self, cached_event: CachedEvent) -> EventSummary:
         totals = await self._people.totals(cached_event.event.id)
-        counted, ticket_types = totals.counted, cached_event.event.spec.categories
+        counts, ticket_types = totals.counted, cached_event.event.spec.categories
         tickets = [
             TicketTotals(
-                ticket_type.key, *(counted[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
+                ticket_type.key, *(counts[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
             )
             for ticket_type in ticket_types
         ]
         payments = None
-        if counted["payments"] or counted["money"].keys() & {"priced", "withdrawn"}:
+        if counts["payments"] or counts["money"].keys() & {"priced", "withdrawn"}:
             # The names are in the order of the fields of `PaymentTotals`.
             paid, due, refund, *others = (
-                counted["money"].get(name, 0)
+                counts["money"].get(name, 0)
                 for name in (
                     "paid",
                     "due",
@@ -155,7 +155,7 @@ class SummaryOperations:
                 )
             )
             payments = PaymentTotals(
-                ticket_types[0].currency, paid, due, refund, counted["payments"], counted["received"], *others
+                ticket_types[0].currency, paid, due, refund, counts["payments"], counts["received"], *others
             )
         hours = [
             HourTotal(format_timestamp(hour * HOUR_MS), count, totals.tickets.get(hour, 0))
@@ -168,7 +168,7 @@ class SummaryOperations:
         view = await self._queries.event(cached_event.event.id)
         counters = Counters({}) if view is None else view.counters
         summary = EventSummary(
-            cached_event.event.id, totals.complete, counted["registrations"], tickets, payments, hours,
+            cached_event.event.id, totals.complete, counts["registrations"], tickets, payments, hours,
             totals.tags, totals.mail_returned, totals.twice,
             sum(group.orders for group in groups), sum(group.seats for group in groups),
             groups[: limits.SUSPICIOUS_GROUPS_SHOWN],
@@ -177,5 +177,5 @@ class SummaryOperations:
         event = cached_event.event
         summary.has_invitations = await self._invitations.last_number(event.organizer, event.id) > 0
         if event.spec.draw is not None:
-            summary.draw = DrawTotals(counters.has_entries, counted["entered"])
+            summary.draw = DrawTotals(counters.has_entries, counts["entered"])
         return summary

@@ -145,12 +145,12 @@ class TransferOfferOperations:
         if access.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         # The expiry is in hours since the epoch, rounded up.
-        until_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
+        expires_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
         by_contact = access.link is not None and access.seat is None
         token = self._links.signer.offer(
-            registration.id, number, (registration.holder, ticket.holder), until_h, by_contact=by_contact
+            registration.id, number, (registration.holder, ticket.holder), expires_h, by_contact=by_contact
         )
-        return OfferMade(token, self._links.offer_page(token), format_timestamp(until_h * _HOUR_MS))
+        return OfferMade(token, self._links.offer_page(token), format_timestamp(expires_h * _HOUR_MS))
 
     @Operation(
         "GET",
@@ -229,10 +229,9 @@ class TransferOfferOperations:
         access, ticket = await self.resolve_offer(token)
         registration, spec = access.registration, access.cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
+        # `box` is the encrypted data of a ticket's own holder. Without it, the contact holds the ticket.
         offered_by_contact = ticket.box is None or access.as_contact
-        holder = (
-            decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
-        )  # the same name as in the mail
+        holder = decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         offered_tickets = []
         for candidate in registration.active_tickets():
             if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
@@ -263,10 +262,9 @@ class TransferOfferOperations:
 
     async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Ticket]:
         """Return the registration and ticket of an offer, with the access rights of the holder who made it.
-        Raises `Problem` offer_over.
 
-        `taken`: also resolve an accepted offer; the ticket then has its holder version from before the
-        transfer.
+        Raises `Problem("offer_over")` for an invalid, expired or accepted offer. With `allow_accepted`, an
+        accepted offer is resolved too, and the ticket has its holder version from before the transfer.
         """
         offer = self._links.signer.read_offer(token)
         if offer is None or self._clock.now_ms() >= offer.until_h * _HOUR_MS:

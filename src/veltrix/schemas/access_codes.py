@@ -114,13 +114,13 @@ def parse_window(
     pointer: str, opens_at: str | None, closes_at: str | None, faults: list[FieldFault]
 ) -> Window | None:
     """Return the period between two times, either of which may be missing; None if both are."""
-    edges: list[int | None] = []
+    bounds_ms: list[int | None] = []
     for name, text in (("opens_at", opens_at), ("closes_at", closes_at)):
         ms = None if text is None else parse_instant(text)
         if text is not None and ms is None:
             faults.append(FieldFault(f"{pointer}/{name}", "no_time"))
-        edges.append(ms)
-    return None if edges == [None, None] else Window(*edges)
+        bounds_ms.append(ms)
+    return None if bounds_ms == [None, None] else Window(*bounds_ms)
 
 
 def format_opens_at(window: Window | None) -> str | None:
@@ -152,9 +152,11 @@ def parse_access_codes(
 
 def parse_code_batches(bodies: list[CodeBatchIn], faults: list[FieldFault]) -> Iterable[CodeBatch]:
     for index, body in enumerate(bodies):
-        # A batch has no code hash of its own (""), and each of its codes can be used once.
+        # A batch has no code hash of its own, and each of its codes can be used once.
         yield CodeBatch(
-            body.key, body.count, _parse_code_terms(f"/code_batches/{index}", body, "", 1, faults)
+            body.key,
+            body.count,
+            _parse_code_terms(f"/code_batches/{index}", body, hashed="", uses=1, faults=faults),
         )
 
 

@@ -22,11 +22,10 @@ def country_names(language: str) -> dict[str, str]:
 
 
 def frozen_country_name(code: str, language: str) -> str:
-    """Return the name that release 0.7.0 had for a country, or Babel's in a newer language. Empty for no
-    country.
+    """Return a country's name as of release 0.7.0, or "" for an unknown code.
 
-    Babel's names change between its versions. But an invoice stores only the code and must always look the
-    same, and a list that was exported once must remain readable.
+    Babel's names change between its versions, but an invoice stores only the code and must always look the
+    same, and exported lists must remain readable. Languages added after 0.7.0 use Babel's current names.
     """
     return _frozen_names().get(code, {}).get(language) or country_names(language).get(code, "")
 

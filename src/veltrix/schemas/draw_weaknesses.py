@@ -20,13 +20,16 @@ class Weakness(StrEnum):
     """The draw stopped waiting for the beacon."""
     TEST_BEACON = "test_beacon"
     LATE = "late"
+    """The entry list or the beacon round was fixed long after the announced closing time."""
     PUBLISHED_LATE = "published_late"
     """The entry list was published only once the deciding round was available."""
     INTERVENED_EARLY = "intervened_early"
     """Entries were removed for a reason other than a withdrawal."""
     INTERVENED = "intervened"
+    """The results list entries that were cancelled or erased."""
     WINNER_WITHDRAWN = "winner_withdrawn"
     NO_RESULTS = "no_results"
+    """The results were not available, so the winners could not be checked."""
 
 
 def time_ms(time: str | None) -> int:
@@ -58,4 +61,4 @@ def weaknesses_of(proof: DrawProof, *, is_test: bool) -> list[Weakness]:
             if removal != protocol.Removal.WITHDRAWN
         ),
     }
-    return [weakness for weakness, holds in applies.items() if holds]
+    return [weakness for weakness, is_present in applies.items() if is_present]

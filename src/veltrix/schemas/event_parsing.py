@@ -61,10 +61,10 @@ from veltrix.web.problems import FieldFault, invalid_body
 def parse_event_spec(
     body: EventIn, hashes: KeyedHashes, current: EventSpec | None = None
 ) -> tuple[EventSpec, list[FieldFault]]:
-    """Return the specification in a body, and its faults.
+    """Convert a request body to an `EventSpec`, and return it with the validation errors.
 
-    `current` is the event's current specification. Its access codes keep the rules of the first release until
-    they change.
+    `current` is the stored specification if the event exists. An event from release 0.1 keeps that release's
+    access code rules (`codes_by_category` is false) until its codes change.
     """
     faults: list[FieldFault] = []
     if not body.pools and not body.hall:
@@ -202,9 +202,10 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
 
 
 def _existing_parts(parts: list[str], body: EventIn) -> list[str]:
-    """Return the prefix of a path that exists in the body.
+    """Shorten an error's path to the part that exists in the request body.
 
-    The body may have a plain string instead of a translated text, and a duplicate key leads to another item.
+    For example, `title.values.en` becomes `title` if the title was sent as a plain string. An index can be
+    out of range if a duplicate key has selected the wrong list item.
     """
     value: object = body
     for depth, part in enumerate(parts):

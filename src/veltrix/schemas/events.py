@@ -637,10 +637,10 @@ def _change_out(change: Change) -> AnnouncedChange:
 
 
 def _with_private_fields(
-    body: EventOut, spec: EventSpec, codes: dict[str, int] | None, hashes: KeyedHashes | None
+    body: EventOut, spec: EventSpec, code_uses: dict[str, int] | None, hashes: KeyedHashes | None
 ) -> EventOut:
-    body.access_codes = access_codes_out(spec, codes, hashes)
-    body.code_batches = code_batches_out(spec, codes)
+    body.access_codes = access_codes_out(spec, code_uses, hashes)
+    body.code_batches = code_batches_out(spec, code_uses)
     body.metadata = dict(spec.metadata)
     body.join_url = spec.join_url
     body.hall = spec.hall or UNSET

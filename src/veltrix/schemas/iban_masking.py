@@ -40,12 +40,12 @@ def with_masked_ibans(operation: Operation) -> Operation:
 
 def mask_ibans_in(text: str) -> str:
     """Mask all IBANs in a text, even if they contain spaces or are followed by other words or numbers."""
-    parts, copied = [], 0
+    parts, copied_until = [], 0
     for candidate in _CANDIDATE.finditer(text):
         start = candidate.start()
         ends = [group.end() for group in _GROUP.finditer(text, start, candidate.end(1))]
         end = next((end for end in reversed(ends) if is_iban(text[start:end].replace(" ", ""))), None)
-        if end is not None and start >= copied:
-            parts += [text[copied:start], mask_iban(text[start:end])]
-            copied = end
-    return "".join([*parts, text[copied:]])
+        if end is not None and start >= copied_until:
+            parts += [text[copied_until:start], mask_iban(text[start:end])]
+            copied_until = end
+    return "".join([*parts, text[copied_until:]])

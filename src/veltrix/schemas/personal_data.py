@@ -35,13 +35,13 @@ async def decrypt_registrations(vault: Vault, registrations: Sequence[Registrati
 
 
 async def decrypt_payloads(
-    vault: Vault, event: str, boxes: Sequence[EncryptedPayload | None]
+    vault: Vault, event: str, payloads: Sequence[EncryptedPayload | None]
 ) -> list[Person | None]:
     """Return the decrypted content of an event's payloads, in their order; None without a payload or its
     key."""
-    key_ids = [payload.key_id for payload in boxes if payload is not None]
+    key_ids = [payload.key_id for payload in payloads if payload is not None]
     keys = await vault.keys(key_ids) if key_ids else {}
-    return [None if payload is None else _decrypt(payload, event, keys) for payload in boxes]
+    return [None if payload is None else _decrypt(payload, event, keys) for payload in payloads]
 
 
 def _payloads(registration: Registration) -> list[EncryptedPayload]:

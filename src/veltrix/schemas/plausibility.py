@@ -16,7 +16,8 @@ from veltrix.web.problems import FieldFault
 def check_plausible(spec: EventSpec, now_ms: int, current: EventSpec | None = None) -> list[FieldFault]:
     """Return the likely mistakes of a specification, except those that `current` already had.
 
-    Only requests are checked: the decider once accepted such events, so a replay must accept them too.
+    This is checked on requests rather than in the business rules, because the command log already contains
+    such events, and replaying it must still accept them.
     """
     existing_faults = [] if current is None else list(_find_likely_mistakes(current, now_ms))
     return [fault for fault in _find_likely_mistakes(spec, now_ms) if fault not in existing_faults]

@@ -1,8 +1,8 @@
 """Parses, validates and expands the recurrence of a series: an RRULE (RFC 5545), additional times, and
 exceptions.
 
-All times are local and naive, so that 10:00 stays 10:00 under daylight saving time. A rule is accepted if
-calendar programs offer it, and if it ever applies.
+All times are local and naive, so that 10:00 stays 10:00 under daylight saving time. Only rules that common
+calendar programs offer, and that select at least one day, are accepted.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ ENDS: Final = ("COUNT", "UNTIL")
 SHORTEST_MONTH_DAYS: Final = 28
 
 
-def _list_of(item: str, most: int) -> str:
-    return rf"(?:{item})(?:,(?:{item})){{0,{most - 1}}}"
+def _list_of(item: str, max_items: int) -> str:
+    return rf"(?:{item})(?:,(?:{item})){{0,{max_items - 1}}}"
 
 
 _DAY: Final = rf"(?:{'|'.join(DAYS)})"
@@ -55,7 +55,7 @@ _DAY_OR_LAST: Final = r"28,29(?:,30(?:,31)?)?"  # with BYSETPOS=-1: that day, or
 _OLD_MONTHS_MAX: Final = 11
 """The largest INTERVAL of a monthly rule that release 0.7.0 supports."""
 _CALENDAR_CYCLE_YEARS: Final = 400
-_PROBE_YEAR: Final = 9200  # begins the last cycle but one before dateutil stops searching
+_PROBE_YEAR: Final = 9200  # leaves a full calendar cycle before dateutil stops at the year 9999
 
 
 class Pattern(NamedTuple):
@@ -139,7 +139,7 @@ def _is_supported(parts: Mapping[str, str]) -> bool:
 
 
 def _are_positions_supported(parts: Mapping[str, str]) -> bool:
-    if "," in parts.get("BYMONTH", ""):  # they would count through the year
+    if "," in parts.get("BYMONTH", ""):  # positions would count within the year, not the month
         return False
     if "BYMONTHDAY" not in parts:
         return bool(re.fullmatch(_DAYS, parts.get("BYDAY", "")))
@@ -170,14 +170,17 @@ def is_known_to_old_releases(rule: str) -> bool:
 
 @lru_cache(maxsize=256)
 def _ever_applies(endless_rule: str, starts: datetime) -> bool:
-    """Return whether a rule selects any day: the 31st is never a first Monday. dateutil would search until
-    the year 9999, so the search begins in a late year with the same calendar."""
-    late = starts.replace(year=_PROBE_YEAR + starts.year % _CALENDAR_CYCLE_YEARS)
-    return next(iter(rrulestr(endless_rule, dtstart=late)), None) is not None
+    """Return whether a rule ever selects a day. For example, the 31st is never a first Monday.
+
+    For such a rule dateutil would search until the year 9999, so the search begins in a late year with the
+    same calendar.
+    """
+    probe_start = starts.replace(year=_PROBE_YEAR + starts.year % _CALENDAR_CYCLE_YEARS)
+    return next(iter(rrulestr(endless_rule, dtstart=probe_start)), None) is not None
 
 
 def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
-    """Return the pattern of a valid rule. What the rule leaves open is as in the first occurrence."""
+    """Return the pattern of a valid rule. An unspecified weekday, day or month is taken from `starts`."""
     month_days, positions, months = (
         frozenset(int(number) for number in parts.get(name, "").split(",") if number)
         for name in ("BYMONTHDAY", "BYSETPOS", "BYMONTH")
@@ -253,7 +256,7 @@ def expand_recurrence(recurrence: Recurrence, zone: str, after: datetime, ahead_
     if rule is not None:
         upto = None if rule.ends else after + timedelta(days=ahead_days)
         times.update(_between(rule.dates, after, upto))
-    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # for older series
+    times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # stored rules may exceed it
     return sorted(start for start in times if start > after and not is_excluded(start, recurrence.without))
 
 

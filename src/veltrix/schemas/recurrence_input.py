@@ -53,8 +53,11 @@ _NO_MOVES: Final = Moves()
 def read_recurrence(
     written: Recurrence, zone: str, moves: Moves = _NO_MOVES, stored_exceptions: Collection[str] = ()
 ) -> Recurrence:
-    """Return the recurrence that a request means. Its rule may have the lines DTSTART, RDATE and EXDATE. A
-    new exception is stored by the planned time of the occurrence that it names."""
+    """Convert the recurrence in a request to its stored form.
+
+    The rule may include DTSTART, RDATE and EXDATE lines. A new exception is stored as the originally planned
+    time of the occurrence that it refers to, even if that occurrence has been moved.
+    """
     rules, lines = list[str](), {"RDATE": [*written.further], "EXDATE": [*written.without]}
     for line in _PROPERTY_START.split(written.rule):
         name = match[1].upper() if (match := _PROPERTY.fullmatch(line.strip())) else ""
@@ -67,14 +70,18 @@ def read_recurrence(
     further = (readings[0] for line in lines["RDATE"] for readings in _readings(line, zone))
     recurrence = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))
     exceptions = [readings for line in lines["EXDATE"] for readings in _readings(line, zone)]
-    latest = max((readings[0] for readings in exceptions if readings[0] not in stored_exceptions), default="")
-    names = _occurrence_names(recurrence, zone, moves, latest) if latest else {}
+    latest_new = max(
+        (readings[0] for readings in exceptions if readings[0] not in stored_exceptions), default=""
+    )
+    exceptions_by_time = _occurrence_names(recurrence, zone, moves, latest_new) if latest_new else {}
     without = list[str]()
     for readings in exceptions:
-        named = next((names[reading] for reading in readings if reading in names), None)
-        if named is None and parse_local_time(readings[0]):
-            named = names.get(_any_time(readings[0]))
-        without += readings[:1] if named is None or readings[0] in stored_exceptions else named
+        matches = next(
+            (exceptions_by_time[reading] for reading in readings if reading in exceptions_by_time), None
+        )
+        if matches is None and parse_local_time(readings[0]):
+            matches = exceptions_by_time.get(_any_time(readings[0]))
+        without += readings[:1] if matches is None or readings[0] in stored_exceptions else matches
     return recurrence._replace(without=tuple(dict.fromkeys(without)))
 
 
@@ -83,19 +90,19 @@ def written_rule(recurrence: Recurrence, zone: str) -> str:
     return _recount(recurrence.rule, recurrence.starts, zone, 1)
 
 
-def _recount(text: str, starts: str, zone: str, change: int) -> str:
-    """Change the COUNT of a rule that does not select the first occurrence."""
+def _recount(text: str, starts: str, zone: str, delta: int) -> str:
+    """Add `delta` to the rule's COUNT if the rule does not select the first occurrence."""
     first = parse_local_time(starts)
     rule = parse_rule(text, first, zone) if first and "COUNT" in text else None
     if rule is None or next(iter(rule.dates), None) == first:
         return text
-    count = int(rule.parts["COUNT"]) + change
+    count = int(rule.parts["COUNT"]) + delta
     return re.sub(r"COUNT=\d+", f"COUNT={count}" if count else f"UNTIL={first:%Y%m%dT%H%M%S}", text)
 
 
 def _tidy_rule(text: str) -> str:
     """Remove what does not change the meaning: plus signs, leading zeros, separators in UNTIL, empty parts.
-    Several positions of one weekday become a list of weekdays, which earlier releases understand."""
+    Several positions of one weekday become a list of weekdays, which release 0.7.0 supports."""
     text = re.sub(r"(?<=[=,])\+?0*(?=\d)", "", ";".join(filter(None, text.split(";"))))
     text = re.sub(r"UNTIL=[^;]*", lambda until: re.sub("[-:]", "", until[0]), text)
     parts = split_rule(text)
@@ -123,7 +130,8 @@ def _readings(text: str, zone: str) -> Iterator[list[str]]:
 def _readings_of_value(value: str, written_zone: str, zone: str) -> list[str]:
     """Return the possible local meanings of one value.
 
-    Programs write a day as its midnight, and people add `Z` or the winter offset to a local time.
+    A time may be meant without its offset, because people add `Z` or a wrong offset to local times. Midnight
+    may stand for the whole day, because calendar programs write days that way.
     """
     if match := _DAY_FIRST.fullmatch(value):
         value = f"{match[3]}-{match[2]:0>2}-{match[1]:0>2}"

@@ -235,7 +235,7 @@ def check_name_and_locale(pointer: str, contact: Contact) -> Iterator[FieldFault
 def check_buyer(pointer: str, buyer: Buyer) -> Iterator[FieldFault]:
     """Validate an invoice recipient.
 
-    With a Leitweg-ID, XRechnung requires postal code and city for any amount.
+    A German public body (one with a Leitweg-ID) gets an XRechnung invoice, which needs postal code and city.
     """
     yield from check_postal_address(pointer, buyer)
     if buyer.leitweg_id is UNSET or not has_visible_text(buyer.leitweg_id):
@@ -304,17 +304,17 @@ def check_consents(pointer: str, consents: Iterable[ConsentIn]) -> Iterator[Fiel
 def check_answers(
     form: Form,
     answers: Mapping[str, Answer],
-    seats: Sequence[Mapping[str, Answer]],
+    answers_by_ticket: Sequence[Mapping[str, Answer]],
     categories: Sequence[Collection[str]] = (),
 ) -> list[FieldFault]:
-    """Validate the answers of the registration and of each ticket (`seats`) against the form.
+    """Validate the answers of the registration and of each ticket against the form.
 
-    `categories` has the ticket type keys of each ticket and its add-ons.
+    `ticket_types` has the ticket type keys of each ticket and its add-ons.
     """
     questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
     faults = list(_check_scope("/answers", questions, answers))
     questions = [question for question in form.questions if question.scope is QuestionScope.SEAT]
-    for index, ticket_answers in enumerate(seats):
+    for index, ticket_answers in enumerate(answers_by_ticket):
         ticket_questions = questions
         if index < len(categories):
             ticket_questions = [question for question in questions if is_asked(question, categories[index])]

@@ -483,9 +483,10 @@ def balance_out(registration: Registration, statement: Statement) -> BalanceOut 
         fee_minor=statement.fee_minor or UNSET,
         charged_back_minor=statement.charged_back_minor or UNSET,
     )
-    if registration.account and (tests := registration.account.test_payments):
+    if registration.account and (test_payment_ids := registration.account.test_payments):
         balance.test_minor = (
-            sum(line.held_minor for line in statement.payments if line.payment.id in tests) or UNSET
+            sum(line.held_minor for line in statement.payments if line.payment.id in test_payment_ids)
+            or UNSET
         )
     if refund_minor := statement.refundable_minor:
         balance.refund_minor = refund_minor
@@ -511,8 +512,10 @@ def add_holder_balance(body: RegistrationOut, event: Event, registration: Regist
     statement = holder_statement([(event, registration)])
     body.payment = balance_out(registration, statement)
     if body.external_ref and registration.is_passed_on:
-        own = {line.payment.reference for line in statement.payments if not line.by_previous_holder}
-        if body.external_ref not in own:
+        holder_references = {
+            line.payment.reference for line in statement.payments if not line.by_previous_holder
+        }
+        if body.external_ref not in holder_references:
             body.external_ref = None
 
 
@@ -625,12 +628,12 @@ def is_missing_details(registration: Registration, index: int, person: Person, s
     if (spec.attendee_names or registration.invitation) and not has_name and len(tickets) > 1:
         return True
     answers = (person.seat_answers[index] if index < len(person.seat_answers) else None) or {}
-    categories = registration.ticket_types_of(ticket.number)
+    ticket_types = registration.ticket_types_of(ticket.number)
     skipped = skipped_questions(spec.form.questions, answers)
     return any(
         question.required and question.key not in answers and question.scope is QuestionScope.SEAT
         for question in spec.form.questions
-        if is_asked(question, categories) and question.key not in skipped and not question.allow_later
+        if is_asked(question, ticket_types) and question.key not in skipped and not question.allow_later
     )
 
 

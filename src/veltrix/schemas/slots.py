@@ -62,14 +62,14 @@ class CancelSlotsBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def slots_out(view: EventView) -> SlotList:
-    local = cache(lambda at_ms: format_iso_local(at_ms, view.event.spec.time_zone))
+    format_local = cache(lambda at_ms: format_iso_local(at_ms, view.event.spec.time_zone))
     return SlotList(
         [
             SlotOut(
                 slot.key,
                 slot.row.key,
-                local(slot.starts_ms),
-                local(slot.ends_ms),
+                format_local(slot.starts_ms),
+                format_local(slot.ends_ms),
                 slot.capacity,
                 view.slots_taken.get(slot.key, 0),
                 view.free_in(slot),

@@ -126,14 +126,19 @@ def _candidates(text: str, country: str) -> list[str]:
     """
     plain = _LABELS.remove(re.sub(r"^\D*:", "", _REMARK.sub("", plain_text(text))))
     words = list(_WORD.finditer(plain))
-    first = next((index for index, word in enumerate(words) if re.search("[0-9]", word[0])), None)
-    if first is None:
+    start_index = next((index for index, word in enumerate(words) if re.search("[0-9]", word[0])), None)
+    if start_index is None:
         return []
-    before, rest = words[first - 1][0] if first else "", _compact(plain[words[first].start() :])
-    is_label = _compact(plain_text(text)) != before.upper() + rest and _is_label(before, rest, country)
-    if before.upper() in {*_COUNTRY_PREFIXES, "EU", "CHE", "ATU"} and not is_label:
-        first -= 1
-    return [plain[word.start() :] for word in reversed(words[max(0, first - 2) : first + 1])]
+    previous_word, number = (
+        words[start_index - 1][0] if start_index else "",
+        _compact(plain[words[start_index].start() :]),
+    )
+    is_label = _compact(plain_text(text)) != previous_word.upper() + number and _is_label(
+        previous_word, number, country
+    )
+    if previous_word.upper() in {*_COUNTRY_PREFIXES, "EU", "CHE", "ATU"} and not is_label:
+        start_index -= 1
+    return [plain[word.start() :] for word in reversed(words[max(0, start_index - 2) : start_index + 1])]
 
 
 def _is_label(word: str, number: str, country: str) -> bool:

@@ -26,8 +26,10 @@ class Occupancy(NamedTuple):
 
 
 def occupancy_of(view: EventView) -> Occupancy:
-    """Count an event's ticket seats, without add-ons. Pools that only limit a part of the seats are not
-    counted again."""
+    """Count an event's seats for admission tickets, without add-ons.
+
+    A pool that only caps a subset of another pool's seats, such as student tickets, is not counted again.
+    """
     ticket_types = [
         ticket_type
         for ticket_type in view.event.spec.categories
@@ -50,17 +52,19 @@ def _cap_by_entry_slots(view: EventView, ticket_types: Sequence[TicketType], fre
     return min(free, sum(map(view.free_in, slots)))
 
 
-def ticket_types_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
+def ticket_types_at(view: EventView, ticket_type_keys: Iterable[str]) -> tuple[str, ...]:
     """Map ticket type keys to the keys of their currently available price steps.
 
     Price steps are ticket types that are sold one after another, such as early bird and regular.
     """
-    return steps_with_room(view.event.spec, list(tickets), {pool.key: pool.free for pool in view.pools})
+    return steps_with_room(
+        view.event.spec, list(ticket_type_keys), {pool.key: pool.free for pool in view.pools}
+    )
 
 
-def free_seats_for(view: EventView, ticket: str) -> int:
+def free_seats_for(view: EventView, ticket_type_key: str) -> int:
     """Return the most free seats in any price step of a ticket type, or 0 for an unknown type."""
-    free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket)
+    free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket_type_key)
     max_free = max(
         (min((free.get(key, 0) for key in step.pools), default=limits.CAPACITY_MAX) for step in steps),
         default=0,

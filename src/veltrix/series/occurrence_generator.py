@@ -67,7 +67,7 @@ _Context = JobContext[GenerationParams, GenerationProgress]
 def series_api_key(organizer: str, series: str) -> ApiKey:
     """The API key under which the jobs of a series call operations. It does not depend on who created the
     series."""
-    return ApiKey(series, organizer, frozenset({Scope.WRITE}), "", 0)
+    return ApiKey(series, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=0)
 
 
 def series_local_now(series: Series, now_ms: int) -> datetime:
@@ -101,13 +101,13 @@ def with_planned_occurrences(series: Series, now_ms: int) -> Series:
     )
 
 
-def occurrence_body(series: Series, at: str) -> dict[str, Any]:
-    """The request body that creates the event for the occurrence at this local time."""
+def occurrence_body(series: Series, planned_start: str) -> dict[str, Any]:
+    """Return the request body that creates the event for an occurrence, given its planned local start."""
     # `model` is the local start time of the template event.
-    offset = datetime.fromisoformat(at) - datetime.fromisoformat(series.model)
-    slug, day = series.template["slug"], at[:10]
+    offset = datetime.fromisoformat(planned_start) - datetime.fromisoformat(series.model)
+    slug, day = series.template["slug"], planned_start[:10]
     if sum(occurrence.at[:10] == day for occurrence in series.dates) > 1:
-        day = f"{day}-{at[11:].replace(':', '')}"
+        day = f"{day}-{planned_start[11:].replace(':', '')}"
     # Leave room for the day, and for a number that resolves a slug conflict.
     prefix = slug[: limits.SLUG_MAX_CHARS - len(day) - len("-00-")]
     return shift_event(series.template, offset) | {"slug": f"{prefix}-{day}"}
@@ -158,12 +158,15 @@ class OccurrenceGenerator:
         await self.work.run(poll_s=limits.SERIES_LOOK_S)
 
     async def reconcile(self, record: Record[Series], *, prune: bool = False) -> None:
-        """Announce a series' changes, and delete it if it was dissolved. Otherwise plan its occurrences, and
-        start a job for those without an event. Set `prune` after the recurrence has changed: the job then
-        also prunes the occurrences that are no longer part of it."""
+        """Bring a series up to date: queue its pending webhooks, and plan its occurrences.
+
+        A job is started for the occurrences without an event, and a dissolved series is deleted. Set `prune`
+        after the recurrence has changed, so that the job also removes the occurrences that are no longer part
+        of it.
+        """
         now_ms, organizer = self._clock.now_ms(), record.document.organizer
-        for kind, once in record.value.unannounced:
-            await self._webhooks.queue(kind, record.id, once, ChangeData(organizer, series=record.id))
+        for kind, dedup_key in record.value.unannounced:
+            await self._webhooks.queue(kind, record.id, dedup_key, ChangeData(organizer, series=record.id))
             if kind is ChangeKind.SERIES_DELETED:
                 await self._store.delete(organizer, record.id)
                 return
@@ -173,7 +176,7 @@ class OccurrenceGenerator:
             slug = await self._store.slugs.generate(organizer, record.id, title["values"][title["default"]])
             series = msgspec.structs.replace(series, slug=slug)
         pending = pending_occurrences(series, now_ms)
-        prune = prune or any(  # the event from which the series was created may be an exception
+        prune = prune or any(  # the series' source event may fall on an excluded date
             occurrence.event and is_excluded(datetime.fromisoformat(occurrence.at), series.calendar.without)
             for occurrence in pending
         )
@@ -182,20 +185,21 @@ class OccurrenceGenerator:
             series = await self._warn_of_low_occupancy(organizer, record.id, series, now_ms)
         due_ms = now_ms + limits.SERIES_AGAIN_MS if awaits_events else self._next_due_ms(series, now_ms)
         needs_job = bool(pending) or prune
-        # Until its job exists, the series is only leased: this process may die before it starts the job.
+        # If a job is needed, first make the series due again soon, in case this process dies before it has
+        # started the job.
         lease_end_ms = now_ms + round(limits.WORK_LEASE_S * 1000)
-        changed = await self._store.records.change(
-            record, series, due_ms=lease_end_ms if needs_job else due_ms
-        )
-        if changed is None and prune:  # the concurrent writer does not prune
+        saved = await self._store.records.change(record, series, due_ms=lease_end_ms if needs_job else due_ms)
+        if saved is None and prune:  # the concurrent writer does not prune
             await self.reconcile(await self._store.find(organizer, record.id), prune=True)
-        elif changed is not None and needs_job:
+        elif saved is not None and needs_job:
             params = GenerationParams(record.id, prune=prune)
-            once = f"{record.id} {changed.document.version}"
-            await self._jobs.start(series_api_key(organizer, record.id), self.job_kind, params, once=once)
-            changed = await self._store.records.change(changed, series, due_ms=due_ms) or changed
-        if changed is not None:
-            await self.sync_passes(changed)
+            dedup_key = f"{record.id} {saved.document.version}"
+            await self._jobs.start(
+                series_api_key(organizer, record.id), self.job_kind, params, once=dedup_key
+            )
+            saved = await self._store.records.change(saved, series, due_ms=due_ms) or saved
+        if saved is not None:
+            await self.sync_passes(saved)
 
     async def sync_passes(self, record: Record[Series]) -> None:
         """Update the event that sells passes after the occurrences have changed."""
@@ -322,8 +326,8 @@ class OccurrenceGenerator:
             return
         if not occurrence.left_out:
             # `left_out` holds the event's status from before the suspension.
-            marked = partial(msgspec.structs.replace, left_out=view.event.status.value)
-            await self.update_occurrence(context.organizer, series_id, occurrence.number, marked)
+            mark_suspended = partial(msgspec.structs.replace, left_out=view.event.status.value)
+            await self.update_occurrence(context.organizer, series_id, occurrence.number, mark_suspended)
         if view.event.status is EventStatus.OPEN:
             await self._open_or_close(context, "close", occurrence.event)
 
@@ -331,8 +335,8 @@ class OccurrenceGenerator:
         """Undo a suspension, and reopen the event if it was open before."""
         if occurrence.left_out == EventStatus.OPEN:
             await self._open_or_close(context, "open", occurrence.event)
-        unmarked = partial(msgspec.structs.replace, left_out="")
-        await self.update_occurrence(context.organizer, series_id, occurrence.number, unmarked)
+        clear_suspension = partial(msgspec.structs.replace, left_out="")
+        await self.update_occurrence(context.organizer, series_id, occurrence.number, clear_suspension)
 
     async def _open_or_close(self, context: _Context, action: str, event: str) -> None:
         """Open or close an event. A refusal is ignored, for example if the event was cancelled meanwhile."""
@@ -350,8 +354,7 @@ class OccurrenceGenerator:
         view = await queries.event(event)
         if view is None:
             return True
-        # Read at most one registration, from the start (-1).
-        if await queries.registrations(Filter(event), -1, 1):
+        if await queries.registrations(Filter(event), after=-1, limit=1):
             return False
         try:
             if view.event.status in (EventStatus.OPEN, EventStatus.CLOSED):
@@ -449,10 +452,10 @@ class OccurrenceGenerator:
             return
         previous = max(others, key=lambda other: (other.at < occurrence.at, other.at))
         response = await self._requests.send(context, "GET", f"/v1/events/{previous.event}/messages")
-        move = instant_shifter(
+        shift_time = instant_shifter(
             series.zone, datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(previous.at)
         )
-        for number, message in enumerate(copy_scheduled_messages(response["items"], move)):
+        for number, message in enumerate(copy_scheduled_messages(response["items"], shift_time)):
             path, once = f"/v1/events/{event}/messages", f"{event}-message-{number}"
             await self._requests.send(context, "POST", path, message, once=once)
 
@@ -470,12 +473,12 @@ class OccurrenceGenerator:
     def _next_due_ms(self, series: Series, now_ms: int) -> int:
         """When to reconcile the series next; 0 once its last occurrence is over. Normally a few times a day,
         but frequently within a warning period, because attendees may cancel."""
-        last = max((occurrence.starts for occurrence in series.dates), default="")
-        over = (
+        last_start = max((occurrence.starts for occurrence in series.dates), default="")
+        is_over = (
             is_finite(series.calendar, series.zone)
-            and last < f"{series_local_now(series, now_ms) - _DAY:{LOCAL_TIME_FORMAT}}"
+            and last_start < f"{series_local_now(series, now_ms) - _DAY:{LOCAL_TIME_FORMAT}}"
         )
-        if over:
+        if is_over:
             return 0
         regular_ms = now_ms + limits.SERIES_TEND_MS
         next_unwarned = next(

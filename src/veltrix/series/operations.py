@@ -170,9 +170,7 @@ class SeriesOperations:
             await self._generator.reconcile(record)
 
     async def _require_recurrence_support(self, calendar: Recurrence) -> None:
-        """Raise `Problem` if older releases cannot read the recurrence rule and the upgrade is not
-        complete.
-        """
+        """Raise `Problem` if release 0.7.0 cannot read the rule and the upgrade from it is not complete."""
         if not is_known_to_old_releases(calendar.rule):
             # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
             await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
@@ -234,16 +232,16 @@ class SeriesOperations:
         patch = whole_floats_to_int(body)
 
         # A random key that deduplicates the webhook about this change.
-        once = self._submitter.random_bytes.token(8).hex()
+        dedup_key = self._submitter.random_bytes.token(8).hex()
 
-        def changed(series: Series) -> Series:
+        def apply_patch(series: Series) -> Series:
             try:
                 merged = msgspec.convert(merge_patch(settings_of(series), patch), SeriesSettings)
             except msgspec.ValidationError as error:
                 raise invalid_body(parse_msgspec_error(str(error))) from None
             calendar = self._validate(changed_recurrence(series, merged), series.zone)
             _validate_course(calendar, series.zone, only_together=merged.only_together)
-            after = msgspec.structs.replace(
+            updated = msgspec.structs.replace(
                 series,
                 calendar=calendar,
                 open=merged.open,
@@ -252,16 +250,18 @@ class SeriesOperations:
                 only_together=merged.only_together,
                 slug=series.slug if merged.slug is None else merged.slug,
             )
-            return series if after == series else _with_change(after, ChangeKind.SERIES_CHANGED, once)
+            return (
+                series if updated == series else _with_change(updated, ChangeKind.SERIES_CHANGED, dedup_key)
+            )
 
         if "rule" in patch:
             await self._require_recurrence_support(
-                changed((await self._store.find(organizer, series_id)).value).calendar
+                apply_patch((await self._store.find(organizer, series_id)).value).calendar
             )
         if patch.get("slug") is not None:
-            slug = changed((await self._store.find(organizer, series_id)).value).slug
+            slug = apply_patch((await self._store.find(organizer, series_id)).value).slug
             await self._store.slugs.choose(organizer, series_id, slug)
-        record = await self._store.update(organizer, series_id, changed, self._lease_end_ms())
+        record = await self._store.update(organizer, series_id, apply_patch, self._lease_end_ms())
         await self._generator.reconcile(record, prune=True)
         return self._to_response(await self._store.find(organizer, series_id))
 
@@ -356,11 +356,9 @@ class SeriesOperations:
 
 
 def _with_change(series: Series, kind: ChangeKind, once: str) -> Series:
-    """Return the series with a change marked for announcement, replacing any pending change of the same
-    kind.
-    """
-    waiting = [change for change in series.unannounced if change[0] is not kind]
-    return msgspec.structs.replace(series, unannounced=[*waiting, (kind, once)])
+    """Return the series with a pending webhook for a change, replacing any of the same kind."""
+    other_changes = [change for change in series.unannounced if change[0] is not kind]
+    return msgspec.structs.replace(series, unannounced=[*other_changes, (kind, once)])
 
 
 def _is_day(text: str) -> bool:

@@ -131,8 +131,9 @@ class Series(msgspec.Struct):
 
     @property
     def moved_by(self) -> timedelta:
-        """How much later new occurrences start than the recurrence says, after "this and all later ones" were
-        moved."""
+        """The offset of new occurrences from their planned time, after the organizer has moved all later
+        ones.
+        """
         return datetime.fromisoformat(self.template["starts_at"]) - datetime.fromisoformat(self.model)
 
     def ticket_name(self, key: str) -> Text | None:

@@ -83,11 +83,13 @@ class _Wording:
         if interval == 1 and not pattern.month_days:
             if not _has_positions(pattern):
                 return self.weekly(pattern, 1)
-            is_kind = pattern.positions and _weekdays(pattern) in _KINDS_OF_DAYS
-            return self.text("monthly_day" if is_kind else "monthly_weekday", days=self._nth_days(pattern))
+            is_named_set = pattern.positions and _weekdays(pattern) in _KINDS_OF_DAYS
+            return self.text(
+                "monthly_day" if is_named_set else "monthly_weekday", days=self._nth_days(pattern)
+            )
         text = self.text("within", period=self.text("months", count=interval), days=self._on_days(pattern))
-        is_skipped = len(pattern.month_days) == 1 and max(pattern.month_days) > SHORTEST_MONTH_DAYS
-        return self.text("long_months", rule=text) if is_skipped and not pattern.weekdays else text
+        skips_short_months = len(pattern.month_days) == 1 and max(pattern.month_days) > SHORTEST_MONTH_DAYS
+        return self.text("long_months", rule=text) if skips_short_months and not pattern.weekdays else text
 
     def yearly(self, pattern: Pattern, interval: int) -> str:
         period = self.text("years", count=interval)

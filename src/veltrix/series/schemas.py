@@ -204,18 +204,18 @@ def occurrence_out(
     if view is None:
         status = "deleted" if occurrence.event else "planned"
         return SeriesDateOut(
-            occurrence.at,
-            occurrence.starts,
-            None,
-            status,
-            0,
-            0,
-            0,
-            0,
-            False,
-            False,
-            False,
-            occurrence.problem or None,
+            planned_at=occurrence.at,
+            starts_at=occurrence.starts,
+            event=None,
+            status=status,
+            capacity=0,
+            taken=0,
+            free=0,
+            waiting=0,
+            by_hand=False,
+            extra=False,
+            too_few=False,
+            problem=occurrence.problem or None,
         )
     occupancy, spec = occupancy_of(view), view.event.spec
     return SeriesDateOut(

@@ -92,9 +92,9 @@ class SeriesCancelledMail(DirectMail):
 
 
 class SeriesUpdateMails:
-    def __init__(self, clock: Clock, mail_reach: DeliverabilityChecker, mailer: DirectMailer) -> None:
+    def __init__(self, clock: Clock, deliverability: DeliverabilityChecker, mailer: DirectMailer) -> None:
         self._clock = clock
-        self._mail_reach = mail_reach
+        self._mail_reach = deliverability
         self._mailer = mailer
 
     async def notify(
@@ -103,7 +103,7 @@ class SeriesUpdateMails:
         email: str,
         name: str,
         locale: str,
-        what: What,
+        action: What,
         occurrences: Sequence[AttendeeOccurrence],
         once: str,
     ) -> None:
@@ -118,7 +118,7 @@ class SeriesUpdateMails:
         title = spec.title.best(language)
         fmt = Formatter(language, self._clock.now_ms(), read_later=True)
         mail: DirectMail
-        if what is What.CANCEL:
+        if action is What.CANCEL:
             refunded = any(
                 occurrence.refunds and statement_of(occurrence.view.event, occurrence.registration).payments
                 for occurrence in occurrences
@@ -179,15 +179,15 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
         paid_by_other = occurrence.guest or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
-    before = occurrence.before
+    previous_start = occurrence.before
     if moves := _moved_slots(occurrence):
-        spec, before = spec.on_day(moves[0].new), moves[0].old.starts_local
+        spec, previous_start = spec.on_day(moves[0].new), moves[0].old.starts_local
     card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(
         url=occurrence.link,
         when=card.when,
         venue=card.venue,
-        moved_from=fmt.when(before, spec.time_zone) if spec.starts_local != before else "",
+        moved_from=fmt.when(previous_start, spec.time_zone) if spec.starts_local != previous_start else "",
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
         join_url=occurrence.calendar_entry.join_url if occurrence.calendar_entry else "",

@@ -81,11 +81,11 @@ class SeriesUpdateOperations:
         clock: Clock,
         jobs: JobRunner,
         store: SeriesStore,
-        changes: SeriesUpdates,
+        updates: SeriesUpdates,
     ) -> None:
         self._clock = clock
         self._jobs = jobs
-        self.updates = changes
+        self.updates = updates
         self._store = store
 
     @Operation(

@@ -187,7 +187,7 @@ class SeriesChangeNotifier(Protocol):
         email: str,
         name: str,
         locale: str,
-        what: What,
+        action: What,
         dates: Sequence[AttendeeOccurrence],
         once: str,
     ) -> None:
@@ -195,7 +195,7 @@ class SeriesChangeNotifier(Protocol):
 
 
 def _with_code_texts(event: Event, series: Series, hashes: KeyedHashes) -> Event:
-    """Fill in the event's access code texts from the template. Rules version 10 stored only hashes."""
+    """Fill in the event's access code texts from the template. Before release 0.8, only hashes existed."""
     texts = [code["code"] for code in series.template.get("access_codes", ())]
     encrypted = {hashes.access_code(text): hashes.encrypt_code(sanitize_line(text)) for text in texts}
     codes = tuple(
@@ -268,7 +268,7 @@ class SeriesUpdates:
         self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
 
     async def find_affected(
-        self, organizer: str, series_id: str, event: str, what: What
+        self, organizer: str, series_id: str, event: str, action: What
     ) -> tuple[dict[str, Any], list[AffectedOccurrence]]:
         """The changed fields with their old values, and the occurrences that the update covers. Raises
         `Problem`."""
@@ -277,23 +277,23 @@ class SeriesUpdates:
         if occurrence is None or view is None:
             raise invalid_body(FieldFault("/event", "no_date"))
         old_values: dict[str, Any] = {}
-        if what is What.CHANGE or (what is What.OPEN and view.event.status is not EventStatus.DRAFT):
+        if action is What.CHANGE or (action is What.OPEN and view.event.status is not EventStatus.DRAFT):
             cached_event = await self._event_cache.latest(event)
             old_values = changed_fields(series, occurrence, view, cached_event.hashes)
-            if what is What.OPEN:
+            if action is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
             codes = _with_code_texts(view.event, series, cached_event.hashes).spec.access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
-        now_ms, opens = self._clock.now_ms(), what is What.OPEN
+        now_ms, opens = self._clock.now_ms(), action is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
-            in_range = opens or _is_in_range(candidate, occurrence, what)
+            in_range = opens or _is_in_range(candidate, occurrence, action)
             candidate_view = (
                 await self._queries.event(candidate.event) if in_range and candidate.event else None
             )
             if candidate_view is not None and candidate_view.event.status in (
-                _EDITABLE_STATUSES[:1] if opens else _EDITABLE_STATUSES
+                (EventStatus.DRAFT,) if opens else _EDITABLE_STATUSES
             ):
                 affected.append(
                     AffectedOccurrence(
@@ -304,9 +304,9 @@ class SeriesUpdates:
                 )
         return old_values, affected
 
-    async def find_job_id(self, organizer: str, series_id: str, once: str) -> str:
+    async def find_job_id(self, organizer: str, series_id: str, idempotency_key: str) -> str:
         """The id of the job that was started with this idempotency key; empty if there is none."""
-        job = self._jobs.id_of(series_api_key(organizer, series_id), self.job_kind, "", once)
+        job = self._jobs.id_of(series_api_key(organizer, series_id), self.job_kind, "", idempotency_key)
         return job if await self._jobs.records.get(organizer, job) is not None else ""
 
     async def update_first(
@@ -342,8 +342,8 @@ class SeriesUpdates:
         organizer: str,
         series_id: str,
         event: str,
-        what: What,
-        also: Sequence[str],
+        action: What,
+        included_events: Sequence[str],
         once: str,
         *,
         refund: bool,
@@ -352,15 +352,15 @@ class SeriesUpdates:
     ) -> str:
         """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
         pending = await self._pending_updates(organizer, series_id)
-        names, affected = await self.find_affected(organizer, series_id, event, what)
-        other_fields = set(names) - (frozenset() if first is None else first.fields)
+        old_values, affected = await self.find_affected(organizer, series_id, event, action)
+        other_fields = set(old_values) - (frozenset() if first is None else first.fields)
         other_fields -= {name for update in pending if update.event == event for name in update.fields}
         if first is not None:
-            names = {name: old for name, old in names.items() if name in first.fields}
-        elif what is What.CHANGE and not names:
+            old_values = {name: old for name, old in old_values.items() if name in first.fields}
+        elif action is What.CHANGE and not old_values:
             raise invalid_body(FieldFault("/event", "like_others"))
-        inclusion = Inclusion(list(also), merge)
-        params = SeriesUpdateParams(series_id, event, what, list(names), [], refund)
+        inclusion = Inclusion(list(included_events), merge)
+        params = SeriesUpdateParams(series_id, event, action, list(old_values), [], refund)
         params.occurrences = await self._select(organizer, params, affected, inclusion)
         if pending:
             params.queued = inclusion
@@ -370,7 +370,7 @@ class SeriesUpdates:
             params.by_hand = bool(other_fields)
             params.full_refund = first.refunds
             params.announcement = first.announcement or UNSET
-        if what is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else names) == {
+        if action is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else old_values) == {
             "join_url"
         }:
             params.only_link = True
@@ -531,9 +531,9 @@ class SeriesUpdates:
             if problem.is_retryable:
                 raise
             if params.what is What.CHANGE:
-                refused = partial(msgspec.structs.replace, problem=str(problem.code))
+                mark_refused = partial(msgspec.structs.replace, problem=str(problem.code))
                 await self._generator.update_occurrence(
-                    context.organizer, params.series, occurrence.number, refused
+                    context.organizer, params.series, occurrence.number, mark_refused
                 )
             return False
         updated_view = await self._queries.event(occurrence.event)
@@ -582,8 +582,8 @@ class SeriesUpdates:
     async def _notify_attendees(self, context: _Context, series: Series) -> None:
         """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
         recipients: dict[str, tuple[str, str, list[AttendeeOccurrence]]] = {}
-        old_starts, what = context.progress.previous_starts or {}, context.params.what
-        refunds, only_link = what is What.CANCEL and context.params.refund, bool(context.params.only_link)
+        old_starts, action = context.progress.previous_starts or {}, context.params.what
+        refunds, only_link = action is What.CANCEL and context.params.refund, bool(context.params.only_link)
         for occurrence in series.dates:
             if occurrence.event not in old_starts:
                 continue
@@ -609,7 +609,7 @@ class SeriesUpdates:
                         only_link=only_link,
                     )
                     people = await self._holders(booked, decrypted, sequence)
-                    if what is What.CANCEL:
+                    if action is What.CANCEL:
                         people += await self._previous_holders(booked)
                     for person, attendee_occurrence in people:
                         if person.email:
@@ -619,7 +619,7 @@ class SeriesUpdates:
                             recipient[2].append(attendee_occurrence)
         for email, (name, locale, occurrences) in recipients.items():
             await context.give_way()
-            await self._mails.notify(context.organizer, email, name, locale, what, occurrences, context.id)
+            await self._mails.notify(context.organizer, email, name, locale, action, occurrences, context.id)
 
     async def _holders(
         self, booked: AttendeeOccurrence, decrypted: PersonalData, sequence: int
@@ -676,12 +676,12 @@ def _is_later(occurrence: Occurrence, other: Occurrence) -> bool:
     return (occurrence.starts, occurrence.at) > (other.starts, other.at)
 
 
-def _is_in_range(candidate: Occurrence, first: Occurrence, what: What) -> bool:
+def _is_in_range(candidate: Occurrence, first: Occurrence, action: What) -> bool:
     """Return whether an update that starts at `first` covers `candidate`.
 
     A change also covers occurrences scheduled after `first`, because it may have moved `first` past them.
     """
-    if what is What.CANCEL:
+    if action is What.CANCEL:
         return not _is_later(first, candidate)
     return candidate.at > first.at or (candidate.starts > first.at and _is_later(candidate, first))
 

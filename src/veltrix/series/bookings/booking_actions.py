@@ -2,7 +2,7 @@
 
 Each occurrence is a separate event with its own registration, so an action needs one command per
 registration. To survive a crash in between, the action runs as a background job: the first step saves a plan,
-and the second submits the commands. `once` is the job's idempotency key.
+and the second submits the commands.
 
 Money is "undecided" after a cancellation until the organizer chooses to retain or refund it. On commands, the
 flags `moved`, `told` and `announced` suppress the registration's own mail in favour of a combined mail.
@@ -170,14 +170,16 @@ class BookingActions:
             "all-dates", BookingParams, BookingProgress, self.step, indivisible=True
         )
 
-    async def pay(self, key: ApiKey, registration: Registration, payment: SharedPayment, once: str) -> None:
+    async def pay(
+        self, key: ApiKey, registration: Registration, payment: SharedPayment, idempotency_key: str
+    ) -> None:
         """Record a payment for the booking that `registration` belongs to. Raises `Problem`.
 
         The payment covers the buyer's occurrences, earliest first, and then transferred tickets that are
         still on the buyer's invoice. Any remainder is credited to `registration`.
         """
         params = PayParams(registration.id, **asdict(payment))
-        await self._run_job(key, registration, params, once)
+        await self._run_job(key, registration, params, idempotency_key)
 
     async def is_being_recorded(self, organizer: str, registration: Registration, amount_minor: int) -> bool:
         """Whether an unfinished job records this amount for the registration's order."""
@@ -189,12 +191,12 @@ class BookingActions:
             for job in jobs
         )
 
-    async def was_requested(self, key: ApiKey, registration: Registration, once: str) -> bool:
+    async def was_requested(self, key: ApiKey, registration: Registration, idempotency_key: str) -> bool:
         """Whether a job with this idempotency key exists."""
-        job = self._jobs.id_of(key, self.job_kind, registration.event, once)
+        job = self._jobs.id_of(key, self.job_kind, registration.event, idempotency_key)
         return await self._jobs.records.get(key.organizer, job) is not None
 
-    async def cancel(self, key: ApiKey | None, registration: Registration, once: str) -> None:
+    async def cancel(self, key: ApiKey | None, registration: Registration, idempotency_key: str) -> None:
         """Cancel all occurrences of the booking that can be cancelled. `key` is None if the holder makes the
         request. Raises `Problem` if none can."""
         params = CancelParams(registration.id)
@@ -202,20 +204,27 @@ class BookingActions:
             organizer = (await self._event_cache.find(registration.event)).event.organizer
             params.by = _BY_REGISTRANT
             # Jobs run under an API key, so build an unstored one for the holder.
-            key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), "", 0)
-        await self._run_job(key, registration, params, once)
+            key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=0)
+        await self._run_job(key, registration, params, idempotency_key)
 
-    async def decide_refund(self, key: ApiKey, registration: Registration, once: str, *, keep: bool) -> None:
+    async def decide_refund(
+        self, key: ApiKey, registration: Registration, idempotency_key: str, *, keep: bool
+    ) -> None:
         """Retain (`keep`) or refund the undecided money of the occurrences that were cancelled with this one.
         Raises `Problem`."""
         params = DecideParams(registration.id, keep)
-        await self._run_job(key, registration, params, once)
+        await self._run_job(key, registration, params, idempotency_key)
 
     async def _run_job(
-        self, key: ApiKey, registration: Registration, params: BookingParams, once: str
+        self, key: ApiKey, registration: Registration, params: BookingParams, idempotency_key: str
     ) -> None:
         job = await self._jobs.start(
-            key, self.job_kind, params, event=registration.event, about=_jobs_subject(registration), once=once
+            key,
+            self.job_kind,
+            params,
+            event=registration.event,
+            about=_jobs_subject(registration),
+            once=idempotency_key,
         )
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         _require_success(job)
@@ -303,7 +312,7 @@ class BookingActions:
             )
             updated.append(BookedOccurrence(current, (await self._event_cache.find(current.event)).event))
         if combined_mail:
-            await self._mails.notify_refund(context.organizer, context.id, updated, 0)
+            await self._mails.notify_refund(context.organizer, context.id, updated, sent_minor=0)
         return None
 
     async def _record_shares(
@@ -311,23 +320,23 @@ class BookingActions:
     ) -> dict[str, Registration]:
         """Record each share, and return the updated registrations. A refused share goes to the first
         registration, because the money has arrived."""
-        rest_minor, updated, shares = 0, dict[str, Registration](), list[DecidedCommand]()
+        refused_minor, updated, results = 0, dict[str, Registration](), list[DecidedCommand]()
         for number, (registration_id, amount_minor) in enumerate(parts):
             registration = await self._load_registration(registration_id)
             command = _share_command(context, params, registration, amount_minor)
-            settled = await self._submit(context, registration, command, f"{number}")
-            shares.append(settled)
-            if settled.decision.outcome is Outcome.ACCEPTED:
-                updated[registration_id] = _registration_after(settled, registration)
+            result = await self._submit(context, registration, command, f"{number}")
+            results.append(result)
+            if result.decision.outcome is Outcome.ACCEPTED:
+                updated[registration_id] = _registration_after(result, registration)
                 continue
             if registration_id == parts[0][0]:
-                is_sending = settled.decision.refusal is Refusal.REFUND_IN_PROGRESS
+                is_sending = result.decision.refusal is Refusal.REFUND_IN_PROGRESS
                 raise Abandoned((Refusal.REFUND_IN_PROGRESS if is_sending else Refusal.PAYMENT_REFUSED).value)
-            rest_minor += amount_minor
-        if rest_minor:
-            command = _share_command(context, params, first, rest_minor)
-            shares.append(await self._submit(context, first, command, "rest"))
-        await self.dates.settle_after_payment(first, shares)
+            refused_minor += amount_minor
+        if refused_minor:
+            command = _share_command(context, params, first, refused_minor)
+            results.append(await self._submit(context, first, command, "rest"))
+        await self.dates.settle_after_payment(first, results)
         return updated
 
     async def _cancel_all(
@@ -349,16 +358,16 @@ class BookingActions:
             if isinstance(result, BaseException):
                 raise result
             decisions.append(result)
-        any_cancelled = any(settled.decision.outcome is Outcome.ACCEPTED for settled in decisions)
+        any_cancelled = any(outcome.decision.outcome is Outcome.ACCEPTED for outcome in decisions)
         refusal, updated = Refusal.NOT_ACTIVE, dict[str, Registration]()
         for registration, decided in zip(registrations, decisions, strict=True):
             # The holder asked in time, but the log was unavailable until after the deadline.
             is_late = any_cancelled and decided.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-            settled = await self._cancel(context, registration, late=True) if is_late else decided
-            if settled.decision.outcome is Outcome.ACCEPTED:
-                updated[registration.id] = _registration_after(settled, registration)
+            outcome = await self._cancel(context, registration, late=True) if is_late else decided
+            if outcome.decision.outcome is Outcome.ACCEPTED:
+                updated[registration.id] = _registration_after(outcome, registration)
             else:
-                refusal = settled.decision.refusal or Refusal.NOT_ACTIVE
+                refusal = outcome.decision.refusal or Refusal.NOT_ACTIVE
         if not updated:
             raise Abandoned(refusal.value)
         return updated
@@ -413,15 +422,17 @@ class BookingActions:
             envelope.holder = registration.holder
         if isinstance(params, PayParams) and params.identity:
             envelope.id = params.identity if name == "0" else command_id((params.identity, name))
-        settled = await self._submitter.gateway.append_and_wait(
+        result = await self._submitter.gateway.append_and_wait(
             envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
         )
-        if not isinstance(settled, DecidedCommand):
+        if not isinstance(result, DecidedCommand):
             raise Problem("overloaded")
-        if not by_registrant and settled.decision.outcome is Outcome.ACCEPTED and not settled.replayed:
-            decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
-            self._audit_log.add(params.operation, context.key, registration.id, registration.event, decided)
-        return settled
+        if not by_registrant and result.decision.outcome is Outcome.ACCEPTED and not result.replayed:
+            audit_detail = msgspec.json.encode({"decision": decision_ref(result.decision)})
+            self._audit_log.add(
+                params.operation, context.key, registration.id, registration.event, audit_detail
+            )
+        return result
 
 
 def _jobs_subject(registration: Registration) -> str:
@@ -439,8 +450,13 @@ def _plan_payment(
     parts = dict(split_payment(occurrences, addressed, rest_minor, undo=params.undo, payment=params.payment))
     for registration_id, share_minor in transferred.items():
         parts[registration_id] = parts.get(registration_id, 0) + share_minor
+    # The share that gets the fixed command id (`identity`) is recorded even if it is zero.
     required = addressed.id if params.identity else ""
-    progress.parts = [part for part in parts.items() if part[1] or params.accept_less or part[0] == required]
+    progress.parts = [
+        (registration_id, share_minor)
+        for registration_id, share_minor in parts.items()
+        if share_minor or params.accept_less or registration_id == required
+    ]
     held = {booked.registration.id for booked in order.held}
     progress.payers = {
         registration_id: order.order for registration_id in parts if registration_id not in held
@@ -509,9 +525,9 @@ def _is_by_registrant(params: BookingParams) -> bool:
     return isinstance(params, CancelParams) and params.by == _BY_REGISTRANT
 
 
-def _registration_after(settled: DecidedCommand, previous: Registration) -> Registration:
+def _registration_after(result: DecidedCommand, previous: Registration) -> Registration:
     """The registration as a decision left it."""
-    updated = None if settled.own is None else settled.own.fact.registration
+    updated = None if result.own is None else result.own.fact.registration
     return previous if updated is None else updated
 
 
@@ -527,28 +543,31 @@ def split_payment(
     undo: bool,
     payment: str | UnsetType = UNSET,
 ) -> list[tuple[str, int]]:
-    """Split a payment or refund into (registration id, amount) pairs that add up to the whole amount. The
-    registration `first` comes first and gets the remainder."""
+    """Split a payment or refund into (registration id, amount) pairs that add up to the whole amount.
+
+    The amount is distributed in one or two rounds, each of which fills the registrations in order up to a
+    cap. The registration `first` is listed first and gets any remainder.
+    """
     currency = first.seats[0].currency
     occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
     parts, remaining_minor = {first.id: 0}, abs(amount_minor)
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
         unpaid = [(booked, _never_paid_minor(booked)) for booked in occurrences]
-        rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
+        cap_rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
     elif amount_minor >= 0:
-        rounds = [[(booked, booked.payable_minor) for booked in occurrences]]
+        cap_rounds = [[(booked, booked.payable_minor) for booked in occurrences]]
     elif payment:
         ordered = sorted(occurrences, key=lambda booked: booked.registration.id != first.id)
-        rounds = [[(booked, _reversible_minor(booked, payment)) for booked in ordered]]
+        cap_rounds = [[(booked, _reversible_minor(booked, payment)) for booked in ordered]]
     elif undo:
-        rounds = [[(booked, total_reversible_cash([booked])) for booked in reversed(occurrences)]]
+        cap_rounds = [[(booked, total_reversible_cash([booked])) for booked in reversed(occurrences)]]
     else:  # what is owed first, then the latest occurrences
         limits_minor = [(booked, _refund_limits_minor(booked)) for booked in occurrences]
-        rounds = [
+        cap_rounds = [
             [(booked, owed_minor) for booked, (owed_minor, _) in limits_minor],
-            [(booked, most_minor) for booked, (_, most_minor) in reversed(limits_minor)],
+            [(booked, max_minor) for booked, (_, max_minor) in reversed(limits_minor)],
         ]
-    for caps in rounds:
+    for caps in cap_rounds:
         for booked, cap_minor in caps:
             registration_id = booked.registration.id
             part_minor = min(remaining_minor, max(0, cap_minor - parts.get(registration_id, 0)))
@@ -565,6 +584,7 @@ def _reversible_minor(booked: BookedOccurrence, payment: str) -> int:
 
 
 def _never_paid_minor(booked: BookedOccurrence) -> tuple[int, int]:
+    """Return the unpaid parts of a cancelled occurrence's fee and of its price."""
     statement = booked.statement
     return never_paid_minor(booked.registration, statement.paid_minor + statement.refunded_minor)
 

@@ -58,16 +58,16 @@ class SeatContention:
             task.add_done_callback(lambda _: self._counting.pop(event))
         return await asyncio.shield(self._counting[event])
 
-    async def _count(self, earlier: EventView) -> Counter[str]:
+    async def _count(self, initial_view: EventView) -> Counter[str]:
         """Count the free and provisionally held seats per pool.
 
         The reads share no snapshot, so their order ensures that no seat is missed: a hold in `view` either
-        existed before the holds were listed, or has arrived since `earlier`.
+        existed before the holds were listed, or has arrived since `initial_view`.
         """
-        event = earlier.event
-        holds = await self._load_booking_registrations(Filter(event.id, _HELD), -1)
-        view = await self._queries.event(event.id) or earlier
-        since = arrival_number(self._log_generation, earlier.next_offset) - 1
+        event = initial_view.event
+        holds = await self._load_booking_registrations(Filter(event.id, _HELD), after=-1)
+        view = await self._queries.event(event.id) or initial_view
+        since = arrival_number(self._log_generation, initial_view.next_offset) - 1
         holds |= await self._load_booking_registrations(Filter(event.id, _HELD_OR_RELEASED), since)
         seats = _free_seats(view)
         for hold in holds.values():

@@ -145,18 +145,20 @@ class BookingCoordinator:
             due_ms = await self._step(record, booking)
             if booking.stage is stage:
                 break
-        confirms = booking.stage is BookingStage.CONFIRMED and booking.stage is not record.value.stage
+        needs_confirmation_mail = (
+            booking.stage is BookingStage.CONFIRMED and booking.stage is not record.value.stage
+        )
         # With bank transfers, `announced` lists the confirmed registrations. Mail again if it grew.
         if booking.announced:
             booking.announced = sorted({*booking.announced, *booking.paid})
-            confirms = booking.announced != record.value.announced
-        requests_payment = booking.payment_requested != record.value.payment_requested
-        if requests_payment:  # before saving, so that a crash cannot lose the mails
+            needs_confirmation_mail = booking.announced != record.value.announced
+        needs_payment_request = booking.payment_requested != record.value.payment_requested
+        if needs_payment_request:  # before saving, so that a crash cannot lose the mails
             await self._mails.request_payment(record.document.organizer, record.id, booking)
-        if confirms:
+        if needs_confirmation_mail:
             await self._mails.notify_confirmed(record.document.organizer, record.id, booking)
         changed = await self.records.change(record, booking, due_ms=due_ms)
-        if requests_payment or confirms:
+        if needs_payment_request or needs_confirmation_mail:
             await self._invoices.issue_wished(booking.dates[0].registration)
         return changed or await self.reload(record)
 
@@ -196,7 +198,8 @@ class BookingCoordinator:
                     booking.progress_ms = self._ports.clock.now_ms()
                 else:
                     occurrence.refusal = (decision.refusal or Refusal.QUARANTINED).value
-            # Holds are requested one at a time, so later ones cannot have been decided yet.
+            # Holds are requested one at a time, so later ones cannot have been decided yet. Bookings of
+            # release 0.7.0, which have no `request` hash, requested all holds at once.
             if booking.request and not occurrence.registration:
                 return
 
@@ -285,8 +288,8 @@ class BookingCoordinator:
         If a hold has already ended, for example during an outage, release the booking.
         """
         if await self._submit_for_all(record, booking, ConfirmHold):
-            is_whole = await self._is_whole(record, booking)
-            booking.stage = BookingStage.CONFIRMED if is_whole else BookingStage.RELEASING
+            is_intact = await self._is_whole(record, booking)
+            booking.stage = BookingStage.CONFIRMED if is_intact else BookingStage.RELEASING
 
     async def _is_whole(self, record: Record[Booking], booking: Booking) -> bool:
         """Whether none of the buyer's occurrences has expired or was given up by this booking."""
@@ -337,7 +340,8 @@ class BookingCoordinator:
             record, registration, ConfirmHold
         )
         if confirmed_by_booking and registration.status is RegistrationStatus.CONFIRMED:
-            cancel = Cancel(registration.id, moved=needs_refund or UNSET)  # one mail is about all occurrences
+            # `moved` and `told` suppress this registration's mails, because one mail covers the booking.
+            cancel = Cancel(registration.id, moved=needs_refund or UNSET)
             if not await self._submit(record, registration, cancel):
                 return False
         return not needs_refund or await self._submit(

@@ -129,7 +129,7 @@ class EmailSync:
         if key is None:
             organizer = (await self._event_cache.find(registration.event)).event.organizer
             # Jobs run under an API key, so build an unstored one for the holder.
-            key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), "", 0)
+            key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=0)
         due_ms = self._clock.now_ms() + _POLL_MS
         job = await self._jobs.start(
             key, self.job_kind, params, event=registration.event, once=command.box.command, due_ms=due_ms
@@ -188,19 +188,19 @@ class EmailSync:
                 corrected.append(await self._correct(context, other, person, new_contact.email))
         if (await self._reload(after) or after).holder != source.holder:
             return False
-        once = f"{source.registration.id} address {source.holder}"
-        await self._mail_links(context.organizer, once, corrected, source, new_contact)
+        dedup_key = f"{source.registration.id} address {source.holder}"
+        await self._mail_links(context.organizer, dedup_key, corrected, source, new_contact)
         return True
 
     async def _mail_links(
         self,
         organizer: str,
-        once: str,
+        dedup_key: str,
         corrected: Sequence[BuyerContact],
         source: BuyerContact,
         person: Person,
     ) -> None:
-        """Mail the new links. `once` is the deduplication key of the mails.
+        """Mail the new links. `dedup_key` is the deduplication key of the mails.
 
         One mail lists all valid tickets. Any other registration gets a separate mail only if it is the
         `source` of the correction or a refund is due.
@@ -216,7 +216,7 @@ class EmailSync:
         ]
         held = [occurrence for buyer, occurrence in buyer_occurrences if buyer.is_holder]
         if any(occurrence.registration.id != source.registration.id for occurrence in held):
-            await self._mails.notify_new_links(organizer, once, held)
+            await self._mails.notify_new_links(organizer, dedup_key, held)
         covered_ids = set[str]()
         for buyer, occurrence in buyer_occurrences:
             registration, spec = buyer.registration, occurrence.event.spec
@@ -239,7 +239,7 @@ class EmailSync:
                 person.email,
                 person.name,
                 mail,
-                once=f"{once} {registration.id}",
+                once=f"{dedup_key} {registration.id}",
                 order=buyer.order,
             )
             if buyer.is_holder:
@@ -257,18 +257,19 @@ class EmailSync:
         request = RequestIdentity(_ROUTE, context.job.by, name, generated_key=False, actor=actor)
         corrected = msgspec.structs.replace(person, email=email)
         if registration.status is RegistrationStatus.CONFIRMED:
-            # One mail lists all links. But an open invoice is only attached to an individual confirmation.
+            # `listed` replaces this registration's confirmation with the one mail that lists all links. An
+            # upcoming event with an open invoice keeps its own mail, to which the invoice is attached.
             is_over = has_passed(cached_event.event, self._clock.now_ms())
             corrected.listed = is_over or (open_invoice(registration, order_of(registration)) is None)
         # Take a new encryption key from the pool of pre-created keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        identity = self._submitter.command_id(request, cached_event)
+        command_id = self._submitter.command_id(request, cached_event)
         command = Transfer(
             registration.id,
             cached_event.hashes.person(canonical_email(email) or ""),
             encrypt_person(
-                corrected, key, nonce, registration.event, identity, key_id, buyer.box.form_version
+                corrected, key, nonce, registration.event, command_id, key_id, buyer.box.form_version
             ),
             corrects=True,
             follows=True,
@@ -281,17 +282,17 @@ class EmailSync:
             registration.version,
             registration.holder if by_registrant else None,
         )
-        settled = await self._submitter.gateway.append_and_wait(
+        result = await self._submitter.gateway.append_and_wait(
             envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
         )
-        if not isinstance(settled, DecidedCommand) or settled.decision.outcome is not Outcome.ACCEPTED:
+        if not isinstance(result, DecidedCommand) or result.decision.outcome is not Outcome.ACCEPTED:
             raise Problem("overloaded")
-        if not by_registrant and not settled.replayed:
-            decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
+        if not by_registrant and not result.replayed:
+            audit_detail = msgspec.json.encode({"decision": decision_ref(result.decision)})
             self._audit_log.add(
-                "changeRegistration", context.key, registration.id, registration.event, decided
+                "changeRegistration", context.key, registration.id, registration.event, audit_detail
             )
-        change = None if settled.own is None else await corrected_buyer(self._queries, settled.own.fact)
+        change = None if result.own is None else await corrected_buyer(self._queries, result.own.fact)
         assert change is not None, "the correction was accepted"
         return change[1]
 

@@ -157,8 +157,8 @@ class BookingMails:
         """Notify the holder of a payment (`paid_minor` > 0), its reversal (< 0), or the cancellation (0).
         `due_minor` is the amount due for the whole booking."""
         booked = [(occurrence.registration, occurrence.event.spec) for occurrence in occurrences]
-        paid = partial(self._payment_mail, paid_minor=paid_minor, due_minor=due_minor)
-        await self._send(organizer, booked, paid if paid_minor else self._cancellation_mail, job)
+        payment_mail = partial(self._payment_mail, paid_minor=paid_minor, due_minor=due_minor)
+        await self._send(organizer, booked, payment_mail if paid_minor else self._cancellation_mail, job)
 
     async def notify_refund(
         self, organizer: str, once: str, occurrences: Sequence[BookedOccurrence], sent_minor: int

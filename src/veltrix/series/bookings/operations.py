@@ -280,7 +280,7 @@ class BookingOperations:
         self, cached_events: list[CachedEvent], envelopes: list[Envelope]
     ) -> None:
         """Make the refund deadlines of a course count from its first occurrence."""
-        first_ms = dict[str, int]()
+        course_start_ms = dict[str, int]()
         pairs = sorted(
             zip(cached_events, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms()
         )
@@ -288,12 +288,12 @@ class BookingOperations:
             spec = cached.event.spec
             if spec.series is None or spec.payment is None:
                 continue
-            if spec.series.id not in first_ms:
+            if spec.series.id not in course_start_ms:
                 if not await self._series_reader.is_sold_individually(cached.event):
-                    first_ms[spec.series.id] = spec.starts_ms()
+                    course_start_ms[spec.series.id] = spec.starts_ms()
                 continue
             assert isinstance(envelope.body, Register)
-            envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
+            envelope.body.lead_ms = spec.starts_ms() - course_start_ms[spec.series.id]
 
     async def _request_same_seats(
         self, cached_events: list[CachedEvent], envelopes: list[Envelope], existing: Record[Booking] | None
@@ -309,12 +309,12 @@ class BookingOperations:
             occupancy.hall.pool_of(cached_events[0].event.spec.ticket_type(key))
             for key in commands[0].categories
         ]
-        seated, held = list(filter(None, pools)), existing.value.registrations() if existing else []
+        seated_pools, held = list(filter(None, pools)), existing.value.registrations() if existing else []
         if held and (registration := await self._queries.registration(held[0].registration)):
             seats = iter(list(registration.reserved_seats().values()))
-        elif seated and occupancy.has_room_for(seated):
+        elif seated_pools and occupancy.has_room_for(seated_pools):
             firsts = first_seats(cached_events[0].event.spec, compress(commands[0].categories, pools))
-            seats = iter(occupancy.choose(seated, firsts=firsts))
+            seats = iter(occupancy.choose(seated_pools, firsts=firsts))
         else:
             return
         requested_seats = tuple(pool and next(seats, None) for pool in pools)
@@ -408,11 +408,11 @@ class BookingOperations:
         identity: RequestIdentity,
         cached: CachedEvent,
         body: BookingBody,
-        earlier: list[Envelope],
+        previous_envelopes: list[Envelope],
         booking_id: str,
     ) -> Envelope:
-        """Build the command that registers for the occurrence after the `earlier` ones."""
-        index = len(earlier)
+        """Build the command that registers for the next occurrence after `previous_envelopes`."""
+        index = len(previous_envelopes)
         occurrence = body.dates[index]
         if occurrence.access_code is not None and request.key is None:
             # The lookup throttles the guessing of access codes.
@@ -441,7 +441,7 @@ class BookingOperations:
             locale,
             quiet=index > 0,
             listed=listed,
-            first_date=earlier[0] if earlier else None,
+            first_date=previous_envelopes[0] if previous_envelopes else None,
             dates=len(body.dates),
         )
         assert isinstance(envelope.body, Register)
@@ -461,7 +461,9 @@ class BookingOperations:
                 await self._queries.registration(occurrence.registration) if occurrence.registration else None
             )
             if registration is None:
-                occurrences.append(DateOut(occurrence.event, None, None, None, None))
+                occurrences.append(
+                    DateOut(occurrence.event, registration=None, status=None, link=None, url=None)
+                )
                 continue
             link = self._links.signer.link(
                 registration.id, 1

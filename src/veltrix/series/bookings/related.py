@@ -66,20 +66,22 @@ class RelatedRegistrations:
         event = (await self._event_cache.find(registration.event)).event
         if pass_terms_of(event.spec, registration):
             return await self._pass_registrations(event.organizer, registration.id)
-        later = await self._rebooked_to(event.organizer, registration.id)
+        successor_ids = await self._rebooked_to(event.organizer, registration.id)
         if registration.held_since(version_when_held(buyer)) != 1:  # not the original holder
-            return later
+            return successor_ids
         # The registration was booked with a pass; `card` is the id of the pass's registration.
         if registration.visit is not UNSET:
             visit_pass = registration.visit.card
             return [visit_pass, *await self._pass_registrations(event.organizer, visit_pass)]
-        earlier = await self._rebooked_from(event, registration)
-        ids = [*later, *(replaced.id for replaced in earlier)]
-        if earlier and earlier[-1].is_passed_on:
+        predecessors = await self._rebooked_from(event, registration)
+        ids = [*successor_ids, *(replaced.id for replaced in predecessors)]
+        if predecessors and predecessors[-1].is_passed_on:
             return ids
         return [
             *ids,
-            *await self._bookings.related_registration_ids(event.organizer, [registration, *earlier][-1]),
+            *await self._bookings.related_registration_ids(
+                event.organizer, [registration, *predecessors][-1]
+            ),
         ]
 
     async def _rebooked_to(self, organizer: str, registration_id: str) -> list[str]:
@@ -99,10 +101,10 @@ class RelatedRegistrations:
         origins = {
             record.value.registration: record.id async for record in self._rebookings.scan(event.organizer)
         }
-        earlier, last_id = list[Registration](), registration.id
+        predecessors, last_id = list[Registration](), registration.id
         while last_id in origins and (replaced := await self._queries.registration(origins.pop(last_id))):
-            earlier.append(replaced)
+            predecessors.append(replaced)
             if replaced.is_passed_on:
                 break
             last_id = replaced.id
-        return earlier
+        return predecessors

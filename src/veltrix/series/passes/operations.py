@@ -198,8 +198,10 @@ class PassOperations:
         return visit
 
     def earliest_start_ms(self, access: RegistrationAccess, *, asked: bool) -> int:
-        """The earliest start of an occurrence that the pass can book; 0 for any. It is the end of the
-        withdrawal period, unless the buyer `asked` to begin early."""
+        """Return the earliest start of an occurrence that the pass can book, or 0 if there is no limit.
+
+        The limit is the end of the legal withdrawal period, unless the buyer asked to begin early.
+        """
         spec, visit_pass = access.cached_event.event.spec, access.registration
         ends_ms = withdrawal_ends_ms(spec, visit_pass)
         return 0 if asked or self._clock.now_ms() >= ends_ms else ends_ms

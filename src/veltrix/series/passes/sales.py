@@ -151,22 +151,22 @@ class PassSaleOperations:
     ) -> Created[CardSaleOut]:
         """Add a kind of pass, and wait for the job that does it."""
         series = (await self._store.find(organizer, series_id)).value
-        tickets = (await self._sync.current_settings(organizer, series)).tickets
-        ticket = body.ticket or next(iter(tickets))
-        if ticket not in tickets:
+        ticket_types = (await self._sync.current_settings(organizer, series)).tickets
+        ticket_type_key = body.ticket or next(iter(ticket_types))
+        if ticket_type_key not in ticket_types:
             raise invalid_body(FieldFault("/ticket", "no_choice"))
         sale = await self._active_sale(series)
         if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
-        tax = pass_tax(tickets[ticket], body.price.amount_minor)
-        params = PassOfferParams(series_id, ticket, body.visits, body.months, body.price, **tax)
+        tax = pass_tax(ticket_types[ticket_type_key], body.price.amount_minor)
+        params = PassOfferParams(series_id, ticket_type_key, body.visits, body.months, body.price, **tax)
         # The request's idempotency key makes a retry find the same job.
-        once = request.recorded_key
+        idempotency_key = request.recorded_key
         job = await self._jobs.start(
             series_api_key(organizer, series_id),
             self.job_kind,
             params,
-            once=f"{key.id} {once}",
+            once=f"{key.id} {idempotency_key}",
         )
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         if job.value.status is not JobStatus.DONE:
@@ -178,7 +178,7 @@ class PassSaleOperations:
         """The passes on offer, and the totals of passes sold and visits used."""
         queries = self._queries
         view = await queries.event(series.card) if series.card else None
-        summary = CardSaleOut(None, None, [], 0, 0, 0, 0)
+        summary = CardSaleOut(event=None, url=None, offers=[], sold=0, visits=0, used=0, left=0)
         if view is None:
             return summary
         spec, summary.open = view.event.spec, view.event.status is EventStatus.OPEN

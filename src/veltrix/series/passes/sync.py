@@ -204,10 +204,11 @@ class PassSaleSync:
 def pass_sale_fields(
     settings: PassSaleSettings, starts_local: str, ticket_types: Sequence[Mapping[str, Any]]
 ) -> dict[str, Any]:
-    """Return the inherited fields and the end of an event that sells these ticket types from
-    `starts_local` on.
+    """Return the inherited fields, access codes and `ends_at` for the sale's request body.
+
+    The sale ends when the last occurrence starts (`settings.last`), or otherwise after five years.
     """
-    tickets = {
+    ticket_key_by_pass = {
         ticket_type["key"]: ticket_type["card"]["ticket"]
         for ticket_type in ticket_types
         if ticket_type["card"]
@@ -216,7 +217,7 @@ def pass_sale_fields(
         name: [
             code | {"categories": passes}
             for code in settings.codes.get(name, ())
-            if (passes := [key for key, ticket in tickets.items() if ticket in code["categories"]])
+            if (passes := [key for key, ticket in ticket_key_by_pass.items() if ticket in code["categories"]])
         ]
         for name in _CODE_LISTS
     }
@@ -264,7 +265,7 @@ def _inherited_fields(occurrence: Mapping[str, Any], languages: Sequence[str]) -
 def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) -> None:
     """Copy an occurrence's access codes into `settings`.
 
-    Booking a visit needs no code, so buying the pass must.
+    Booking a visit asks for no code, so the code must be required when the pass is bought.
     """
     codes = [(name, code) for name in _CODE_LISTS for code in occurrence.get(name, ())]
     locked = {ticket_type["key"] for ticket_type in occurrence["categories"] if ticket_type.get("needs_code")}
@@ -290,13 +291,14 @@ def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
 def _synced(
     ticket_type: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
 ) -> dict[str, Any]:
-    """Return a pass's ticket type with the updated code requirement and, unless the organizer set other
-    rates, VAT.
+    """Apply changed settings to a pass's ticket type: whether it needs an access code, and its VAT.
+
+    The VAT is left alone if the organizer has set different rates on the pass.
     """
-    ticket = (ticket_type["card"] or {}).get("ticket", "")
-    if (is_locked := ticket in new_settings.locked) != (ticket in old_settings.locked):
+    ticket_key = (ticket_type["card"] or {}).get("ticket", "")
+    if (is_locked := ticket_key in new_settings.locked) != (ticket_key in old_settings.locked):
         ticket_type = ticket_type | {"needs_code": is_locked}
-    old_ticket, new_ticket = old_settings.tickets.get(ticket), new_settings.tickets.get(ticket)
+    old_ticket, new_ticket = old_settings.tickets.get(ticket_key), new_settings.tickets.get(ticket_key)
     if (
         old_ticket is None
         or new_ticket is None

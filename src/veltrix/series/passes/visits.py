@@ -132,11 +132,13 @@ class VisitStore:
         self._clock = clock
 
     async def expect(self, organizer: str, registration: Registration) -> None:
-        """Schedule a check of a registration's visit, or of all visits of a pass, in a minute, in case the
-        command's fact is lost."""
+        """Schedule a check of a registration's visit, or of all visits of a pass, in a minute.
+
+        This is a fallback, in case the fact that would trigger the check is lost.
+        """
         try:
-            for about in (registration.visit.id,) if registration.visit else pass_ids(registration):
-                await self.schedule_check(organizer, about, self._clock.now_ms() + _RECHECK_MS)
+            for subject_id in (registration.visit.id,) if registration.visit else pass_ids(registration):
+                await self.schedule_check(organizer, subject_id, self._clock.now_ms() + _RECHECK_MS)
         except PortError as error:  # the periodic check finds it too
             _log.warning("visit_not_expected", registration=registration.id, error=str(error))
 
@@ -261,15 +263,18 @@ class PassVisits:
     async def recover(
         self, organizer: str, visit_pass: Registration, tickets: Mapping[str, Registration]
     ) -> None:
-        """After a restore, store the used visits that only the ledger has.
+        """Recreate the records of visits that were deducted from the pass, but were lost in a restore.
 
-        `tickets` are by visit id. A visit without a ticket is credited back at the next check.
+        `tickets` maps visit ids to registrations. A visit without a ticket is credited back at the next
+        check.
         """
         now_ms = self._clock.now_ms()
         for use in state_of(visit_pass).uses:
             ticket = tickets.get(use.id)
             pass_id = ticket.visit.card if ticket is not None and ticket.visit else visit_pass.id
-            visit = Visit(pass_id, visit_pass.event, use.event, use.starts_ms, "", stage=VisitStage.BOOKED)
+            visit = Visit(
+                pass_id, visit_pass.event, use.event, use.starts_ms, command="", stage=VisitStage.BOOKED
+            )
             visit.registration = "" if ticket is None else ticket.id
             await self.records.add(
                 self.records.new(
@@ -358,10 +363,10 @@ class PassVisits:
 
         Return the next due time, or 0.
         """
-        soon_ms = self._clock.now_ms() + _RETRY_MS
+        retry_ms = self._clock.now_ms() + _RETRY_MS
         deduction = await self._deduct_visit(record)
         if deduction is None:
-            return soon_ms
+            return retry_ms
         if deduction.outcome is not Outcome.ACCEPTED:
             visit.refusal = (deduction.refusal or Refusal.QUARANTINED).value
             visit.stage = VisitStage.RETURNED
@@ -369,7 +374,7 @@ class PassVisits:
         occurrence = await self._load_occurrence(visit.date)
         decision = None if occurrence is None else await self._obtain_seat_decision(record, occurrence)
         if occurrence is not None and decision is None:
-            return soon_ms
+            return retry_ms
         if decision is None:
             visit.refusal = Refusal.UNKNOWN_EVENT.value
             return await self._return_visit(record, visit)
@@ -470,8 +475,8 @@ class PassVisits:
         visit = record.value
         sale = await self._event_cache.latest(visit.sale)
         command = UsePass(visit.card, record.id, visit.date, visit.starts_ms)
-        settled = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
-        return None if settled is None else settled.decision
+        result = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
+        return None if result is None else result.decision
 
     async def _load_occurrence(self, event: str) -> CachedEvent | None:
         """The occurrence's event; None if it was deleted."""
@@ -581,7 +586,7 @@ def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:
 def _successor_id(ticket: Registration) -> str | None:
     """Return the id of the registration that a ticket was transferred or rebooked to.
 
-    Only a ticket that does not name its visit can be rebooked.
+    Only tickets without a `visit` reference (see `VisitStore.paid_for`) can have been rebooked.
     """
     if ticket.seats[0].passed_on is True:
         return received_id(ticket.id, ticket.seats[0].number)

@@ -155,12 +155,14 @@ class RebookingJob:
         is_paid = sum(funds.amount_minor for funds in handover.funds) >= sum(handover.prices_minor)
         new_tickets = tuple(ticket.number for ticket in _tickets_with_addons(new))
         context.progress.new_registration = new.id
-        context.progress.departure = Departure(old.version, (), new_tickets, is_paid)
+        context.progress.departure = Departure(
+            old.version, old_seats=(), new_seats=new_tickets, confirm=is_paid
+        )
         return True
 
     async def _hold_seats(self, context: _Context, old: Registration) -> Registration:
-        to, booking = context.params.to, rebooking_booking_id(context.id)
-        await self._replacements.claim(context.organizer, old, RebookingRecord(to, job=context.id))
+        target_id, booking = context.params.to, rebooking_booking_id(context.id)
+        await self._replacements.claim(context.organizer, old, RebookingRecord(target_id, job=context.id))
         if slot := context.params.slot:
             tickets = (
                 replace(ticket, slot=slot) if ticket.slot and not ticket.addon else ticket
@@ -171,7 +173,7 @@ class RebookingJob:
             return await self._replacements.register(
                 context,
                 old,
-                to,
+                target_id,
                 partial(replace, booking=booking, order=order_of(old)),
                 None,
                 context.params.network,
@@ -269,6 +271,7 @@ class RebookingJob:
         raise Abandoned("date_taken")
 
     async def _release_claim(self, context: _Context) -> None:
+        """Delete this job's claim, the record that prevents rebooking the registration twice."""
         claims = self._replacements.claims
         claim = await claims.get(context.organizer, context.params.registration)
         if claim is not None and claim.value.job == context.id:

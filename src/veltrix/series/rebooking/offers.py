@@ -1,6 +1,6 @@
 """Finds the occurrences of a series that a registration can be rebooked (moved) to, and starts the move.
 
-The API and the order page use `Rebookings`. `to` is the target's event id, and `by_link` means that the
+The API and the order page use `Rebookings`. `by_link` means that the
 ticket holder asks rather than staff. A claim is the stored record that prevents rebooking a registration
 twice. During an upgrade, an event may still run under older business rules without the journal (the record of
 money movements); the legacy job is used in that case.
@@ -113,7 +113,7 @@ class Rebookings:
             and registration.visit is UNSET
             and await self._visits.paid_for(self._ports.queries, event.organizer, registration)
         ):
-            return None  # its visit returns to the pass
+            return None  # the visit is credited back to the pass instead
         now_ms = self._ports.clock.now_ms()
         return series if _may_rebook(series, registration, event, now_ms, by_staff=by_staff) else None
 
@@ -130,7 +130,7 @@ class Rebookings:
             return None
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
-        may_repeat = by_staff and not series.only_together
+        allows_duplicate = by_staff and not series.only_together
         views, slot_keys = (
             list[EventView](),
             ["", *(slot.key for slot in entry_times(event.spec, registration))],
@@ -146,7 +146,7 @@ class Rebookings:
                 and any(_can_take(view, registration, now_ms, slot_key) for slot_key in slot_keys)
                 and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
-                and (may_repeat or not await self._is_registered(occurrence.event, email))
+                and (allows_duplicate or not await self._is_registered(occurrence.event, email))
             ):
                 views.append(view)
             if len(views) == _OFFERS_MAX:
@@ -191,7 +191,7 @@ class Rebookings:
             tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
         ):
             ticket_type, old_ticket_type = spec.ticket_type(key), event.spec.ticket_type(key)
-            assert ticket_type is not None, "the occurrence can take the seat"
+            assert ticket_type is not None, "the check for room has found this ticket type"
             if key != ticket.category and not allows_any_price_step:
                 return False
             if (
@@ -215,45 +215,50 @@ class Rebookings:
             return False
         cached_event = await self._event_cache.find(event)
         query = Filter(event, ACTIVE, cached_event.hashes.person(email))
-        # Read at most one row, from the start of the list (-1).
-        return bool(await self._ports.queries.registrations(query, -1, 1))
+        return bool(await self._ports.queries.registrations(query, after=-1, limit=1))
 
     async def rebook(
         self,
         registration: Registration,
         event: Event,
-        to: str,
+        target_id: str,
         *,
         by_link: bool,
         request: HttpRequest,
         slot: str = "",
     ) -> Registration:
-        """Rebook a registration to the event `to`, and return the new registration. A repeated request gets
-        the result of the first. `slot` is another entry time for its timed tickets. Raises `Problem`."""
-        job = await self._earlier_job(registration, event, to)
+        """Rebook a registration to the target event, and return the new registration. Raises `Problem`.
+
+        A repeated request gets the result of the first. `slot` is another entry time for its timed tickets.
+        """
+        job = await self._earlier_job(registration, event, target_id)
         if job is None and any(
             _can_take(view, registration, self._ports.clock.now_ms(), slot)
-            for view in await self.alternatives(registration, event, by_staff=not by_link, to=to) or ()
+            for view in await self.alternatives(registration, event, by_staff=not by_link, to=target_id) or ()
         ):
             if by_link:
-                await self._mail_limit.check_rebooking(event.organizer, registration, to)
+                await self._mail_limit.check_rebooking(event.organizer, registration, target_id)
             if not await self._refund_files.reserve_open_files(event, registration):
                 raise Problem("refund_in_file")
-            network = self._origins.network(request, await self._event_cache.find(to))
+            network = self._origins.network(request, await self._event_cache.find(target_id))
             job = await self._start_job(
-                registration, event, to, network if unpaid_tickets(registration) else UNSET, slot or UNSET
+                registration,
+                event,
+                target_id,
+                network if unpaid_tickets(registration) else UNSET,
+                slot or UNSET,
             )
         # A concurrent request may be the reason why the occurrence is no longer offered.
-        job = job or await self._earlier_job(registration, event, to)
+        job = job or await self._earlier_job(registration, event, target_id)
         if job is not None:
             job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
             if job.value.status in _UNSUCCESSFUL:
-                target = await self._event_cache.find(to)
+                target = await self._event_cache.find(target_id)
                 raise Problem(job.value.problem or "date_taken", params=refusal_params(target.event))
             if job.value.status is not JobStatus.DONE:
                 raise Problem("overloaded").retry_after(5)
         replacement = await self.find_replacement(event.organizer, registration)
-        if replacement is None or replacement.event != to:
+        if replacement is None or replacement.event != target_id:
             raise Problem("date_taken") if job is None else Problem("overloaded").retry_after(5)
         return replacement
 
@@ -270,14 +275,16 @@ class Rebookings:
         """Return whether the same person holds both registrations. If not, the new link must stay secret."""
         return await is_same_person(self._ports.vault, registration, replacement)
 
-    async def _earlier_job(self, registration: Registration, event: Event, to: str) -> Record[Job] | None:
+    async def _earlier_job(
+        self, registration: Registration, event: Event, target_id: str
+    ) -> Record[Job] | None:
         """The job of an earlier request for the same rebooking, unless it has failed."""
         if event.spec.series is None:
             return None
         key = series_api_key(event.organizer, event.spec.series.id)
-        for kind, _, once in self._job_arguments(registration, to):
+        for kind, _, job_key in self._job_arguments(registration, target_id):
             for attempt in range(_ATTEMPTS_MAX):
-                job_id = JobRunner.id_of(key, kind, event.id, _attempt_key(once, attempt))
+                job_id = JobRunner.id_of(key, kind, event.id, _attempt_key(job_key, attempt))
                 job = await self._jobs.records.get(event.organizer, job_id)
                 if job is None:
                     break
@@ -289,18 +296,20 @@ class Rebookings:
         self,
         registration: Registration,
         event: Event,
-        to: str,
+        target_id: str,
         network: str | UnsetType = UNSET,
         slot: str | UnsetType = UNSET,
     ) -> Record[Job]:
-        assert event.spec.series is not None, "occurrences were offered"
+        assert event.spec.series is not None, "only occurrences of a series can be rebooked"
         key = series_api_key(event.organizer, event.spec.series.id)
-        partitions = [(await self._event_cache.find(event_id)).partition for event_id in (event.id, to)]
+        partitions = [
+            (await self._event_cache.find(event_id)).partition for event_id in (event.id, target_id)
+        ]
         has_journal = all([await self._gateway.has_journal(partition) for partition in partitions])
-        current, legacy = self._job_arguments(registration, to)
-        kind, params, once = current if has_journal else legacy
+        current, legacy = self._job_arguments(registration, target_id)
+        kind, params, job_key = current if has_journal else legacy
         for attempt in range(_ATTEMPTS_MAX):
-            attempt_key = _attempt_key(once, attempt)
+            attempt_key = _attempt_key(job_key, attempt)
             if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
                 # An existing job must be restarted with its stored params (`Job.order`).
                 existing_job = await self._jobs.records.get(
@@ -312,15 +321,17 @@ class Rebookings:
                 params.slot = slot if existing_job is None else existing_job.value.order.get("slot", UNSET)
             job = await self._jobs.start(key, kind, params, event=event.id, once=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
-                return job  # otherwise that attempt found no room, but now there is some
+                return job  # a failed job is an earlier attempt, so the loop tries the next key
         raise Problem("date_taken")
 
-    def _job_arguments(self, registration: Registration, to: str) -> tuple[_JobArguments, _JobArguments]:
+    def _job_arguments(
+        self, registration: Registration, target_id: str
+    ) -> tuple[_JobArguments, _JobArguments]:
         """The kind, params and idempotency key of the current job, and of the legacy one."""
         old, holder = registration.id, registration.holder
         return (
-            (self.job_kind, RebookingParams(old, holder, to), f"{old} {holder} {to}"),
-            (self.legacy_job_kind, LegacyParams(old, to), f"{old} {to}"),
+            (self.job_kind, RebookingParams(old, holder, target_id), f"{old} {holder} {target_id}"),
+            (self.legacy_job_kind, LegacyParams(old, target_id), f"{old} {target_id}"),
         )
 
 
@@ -328,8 +339,8 @@ def _regular_minor(ticket_type: TicketType) -> int:
     return ticket_type.price_minor if ticket_type.minimum_minor is None else ticket_type.minimum_minor
 
 
-def _attempt_key(once: str, attempt: int) -> str:
-    return f"{once} {attempt}" if attempt else once
+def _attempt_key(job_key: str, attempt: int) -> str:
+    return f"{job_key} {attempt}" if attempt else job_key
 
 
 def _may_rebook(

@@ -132,7 +132,7 @@ class RebookingOperations:
 
     async def _build_response(self, access: RegistrationAccess, replacement: Registration) -> NewDateOut:
         if not await self._rebookings.has_same_holder(access.registration, replacement):
-            return NewDateOut(replacement.id, replacement.event, None, None)
+            return NewDateOut(replacement.id, replacement.event, link=None, url=None)
         link = self._links.signer.link(replacement.id, replacement.holder)
         return NewDateOut(replacement.id, replacement.event, link, self._links.page(link))
 

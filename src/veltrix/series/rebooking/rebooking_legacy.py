@@ -140,10 +140,10 @@ class LegacyRebookingJob:
                 await self._submit(context, ticket, Cancel(ticket.id), f"cancel-{ticket_id}")
 
     async def _claim_and_register(self, context: _Context, old: Registration) -> Registration:
-        organizer, to, replacements = context.organizer, context.params.to, self._replacements
-        claim = await replacements.claim(organizer, old, RebookingRecord(to))
+        organizer, target_id, replacements = context.organizer, context.params.to, self._replacements
+        claim = await replacements.claim(organizer, old, RebookingRecord(target_id))
 
-        def complete(command: Register) -> Register:
+        def amend_command(command: Register) -> Register:
             if not context.progress.confirmed:
                 return command
             return replace(
@@ -152,7 +152,7 @@ class LegacyRebookingJob:
 
         try:
             buyer = await self._find_buyer(old) if _is_invoice_recipient(old) else None
-            new = await replacements.register(context, old, to, complete, buyer)
+            new = await replacements.register(context, old, target_id, amend_command, buyer)
             if new.status not in SEATED:
                 await self._submit(context, new, Cancel(new.id), "leave")
                 raise Problem("date_taken")
@@ -160,12 +160,12 @@ class LegacyRebookingJob:
             if not problem.is_retryable:
                 await replacements.claims.remove(organizer, old.id)
             raise
-        await replacements.claims.change(claim, RebookingRecord(to, new.id))
+        await replacements.claims.change(claim, RebookingRecord(target_id, new.id))
         await replacements.add_to_booking(organizer, old, new)
         return new
 
     def _note_payments(self, progress: LegacyProgress, event: Event, old: Registration) -> None:
-        """Note what is left of each payment, and the day on which it arrived unless that is today."""
+        """Store in `progress` the unrefunded part of each payment, and the day on which it arrived."""
         zone, now_ms = event.spec.time_zone, self._clock.now_ms()
         today = local_day(now_ms, zone).isoformat()
         # `held_minor` is the part that was not refunded; of that, `sending_minor` is being refunded now.
@@ -181,8 +181,11 @@ class LegacyRebookingJob:
         progress.days = ["" if day == today else day for day in days]
 
     async def _move_payments(self, context: _Context, old: Registration, new: Registration) -> None:
-        """Debit the newest payment first, because a debit without a reference takes the newest money. A
-        payment that is being refunded right now is not moved."""
+        """Debit each payment from the old registration, and credit it to the new one.
+
+        The newest payment is debited first, because a debit without a reference takes the newest money. A
+        payment that is being refunded right now is not moved.
+        """
         progress, credit_commands = context.progress, dict[int, RecordPayment]()
         for index, (source, amount_minor, reference) in reversed(list(enumerate(progress.payments or ()))):
             debit = RecordPayment(old.id, old.person, -amount_minor, reference, source, moved=True)
@@ -201,10 +204,10 @@ class LegacyRebookingJob:
         """Submit a system command, and return whether it was accepted. Raises `Problem` if it is not decided
         yet, so that the step is retried."""
         cached_event = await self._event_cache.latest(registration.event)
-        settled = await self._commands.submit_named(cached_event, command, ROUTE, f"{context.id}/{name}")
-        if settled is None:
+        result = await self._commands.submit_named(cached_event, command, ROUTE, f"{context.id}/{name}")
+        if result is None:
             raise Problem("overloaded")
-        return settled.decision.outcome is Outcome.ACCEPTED
+        return result.decision.outcome is Outcome.ACCEPTED
 
 
 def _is_invoice_recipient(registration: Registration) -> bool:

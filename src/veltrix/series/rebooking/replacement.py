@@ -111,22 +111,24 @@ class Replacements:
         self,
         context: AnyJobContext,
         old: Registration,
-        to: str,
+        target_id: str,
         amend_command: Callable[[Register], Register],
         buyer: Buyer | None = None,
         network: str | msgspec.UnsetType = UNSET,
     ) -> Registration:
-        """Create the replacement at the event with the id `to`. Idempotent per job. Raises `Problem`.
+        """Create the replacement at the event with the id `target_id`. Idempotent per job. Raises `Problem`.
 
         `amend_command` can modify the command before it is submitted. If a `buyer` is given, an invoice is
         requested.
         """
-        cached_event = await self._event_cache.find(to)
+        cached_event = await self._event_cache.find(target_id)
         request = RequestIdentity(
             ROUTE, context.job.by, f"{context.id}-register", generated_key=False, actor=Actor.ORGANIZER
         )
-        earlier = await self._ports.queries.decision(self._submitter.command_id(request, cached_event))
-        if earlier is None:
+        existing_decision = await self._ports.queries.decision(
+            self._submitter.command_id(request, cached_event)
+        )
+        if existing_decision is None:
             envelope = await self._build_envelope(request, old, cached_event, buyer, network)
             assert isinstance(envelope.body, Register)
             envelope.body = amend_command(envelope.body)
@@ -137,7 +139,7 @@ class Replacements:
                 raise Problem("overloaded")
             decision = outcome.decision
         else:
-            decision, _ = earlier
+            decision, _ = existing_decision
         if decision.refusal in UNPAID_REFUSALS:  # the payment method cannot be changed here
             is_mailbox = decision.refusal is Refusal.MAILBOX_UNPAID
             raise Problem(Refusal.MAILBOX_UNPAID.value if is_mailbox else Refusal.NETWORK_UNPAID.value)
@@ -166,7 +168,11 @@ class Replacements:
             return
         old_booking = await self._bookings.get(organizer, old.booking)
         original = old.booking if old_booking is None else old_booking.value.instead_of or old.booking
-        booking = Booking([BookingEntry(new.event, "", new.id)], BookingStage.CONFIRMED, original)
+        booking = Booking(
+            [BookingEntry(new.event, command="", registration=new.id)],
+            BookingStage.CONFIRMED,
+            instead_of=original,
+        )
         await self._bookings.add(
             self._bookings.new(organizer, new.booking, booking, self._ports.clock.now_ms())
         )
@@ -181,15 +187,15 @@ class Replacements:
         if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
             return None
         # `lead_ms` is how far the current anchor lies before this occurrence's start.
-        from_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
+        anchor_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
         series = await self._series_store.get_cached(event.organizer, event.spec.series.id)
         if series is not None and series.only_together:
-            return from_ms
+            return anchor_ms
         is_paid = statement_of(event, registration).paid_minor or registration.has_paid_elsewhere()
         if not is_paid or event.status is EventStatus.CANCELLED:
             return None
         percent = percent_back(event.spec, registration, self._ports.clock.now_ms())
-        return None if percent in (None, _FULL_REFUND_PERCENT) else from_ms
+        return None if percent in (None, _FULL_REFUND_PERCENT) else anchor_ms
 
     async def _build_envelope(
         self,
@@ -225,9 +231,9 @@ class Replacements:
             envelope.body.device = ""
         # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
         envelope.body.origin = origin_of(target, network, person.email)
-        from_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
-        if from_ms is not None and from_ms < starts_ms:
-            envelope.body.lead_ms = starts_ms - from_ms
+        anchor_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
+        if anchor_ms is not None and anchor_ms < starts_ms:
+            envelope.body.lead_ms = starts_ms - anchor_ms
         return envelope
 
     async def _calendar_entry(self, registration: Registration, person: Person) -> EntryBefore | None:
