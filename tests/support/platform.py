@@ -350,7 +350,7 @@ async def notices_of(platform: Platform) -> Counter[NoticeKind]:
     facts = [
         numbered
         for number in range(platform.log.identity.partitions)
-        for numbered in await platform.ledger.facts(number, 0, 1_000)
+        for numbered in await platform.ledger.facts(number, after_seq=0, limit=1_000)
     ]
     return Counter(addressee.kind for numbered in facts for addressee in addressees(numbered.fact))
 

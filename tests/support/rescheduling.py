@@ -80,9 +80,9 @@ async def open_event_client(platform, settings=PRICED_EVENT, **changes):
 async def event_with_mail(settings=FAST_SETTINGS, **event):
     """Open an event, start mail delivery, and yield an organizer client with its mailbox."""
     async with running_platform(settings) as platform:
-        host = InvitingOrganizer(platform, await platform.open_event(**event))
-        await host.notification.start()
+        organizer = InvitingOrganizer(platform, await platform.open_event(**event))
+        await organizer.notification.start()
         try:
-            yield host
+            yield organizer
         finally:
-            await host.notification.stop()
+            await organizer.notification.stop()

@@ -12,12 +12,17 @@ HALL = "= Stalls\n[main]\nA-C: 1-8"
 THEATRE: dict[str, Any] = {"hall": HALL, "choose_spots": True}
 
 
-def party(name: str, *wishes: str | None) -> dict[str, Any]:
+def party(name: str, *requested_seats: str | None) -> dict[str, Any]:
     """Build an order with one ticket for each requested seat, such as `A/1`. None requests no seat."""
-    seats = [{"category": "std"} | ({"spot": f"Stalls/{wish}"} if wish else {}) for wish in wishes]
-    return person(name) | {"seats": seats}
+    tickets = [{"category": "std"} | ({"spot": f"Stalls/{seat}"} if seat else {}) for seat in requested_seats]
+    return person(name) | {"seats": tickets}
 
 
 def moves(*seats: str, first: int = 1) -> dict[str, Any]:
     """Build a request that assigns these seats to consecutive tickets, starting at number `first`."""
-    return {"seats": [{"seat": seat, "spot": f"Stalls/{spot}"} for seat, spot in enumerate(seats, first)]}
+    return {
+        "seats": [
+            {"seat": ticket_number, "spot": f"Stalls/{spot}"}
+            for ticket_number, spot in enumerate(seats, first)
+        ]
+    }

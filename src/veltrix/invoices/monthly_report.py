@@ -128,7 +128,7 @@ class MonthlyReport:
         self.cash_entries: list[CashEntry] = []
         self.sales: list[ListedSale] = []
         self.has_old_layout = month in closed.closings and not closed.closings[month].closed_ms
-        """Whether the month's stored closing predates the field `closed_ms`.
+        """Whether the month was closed by release 0.8.0.
 
         Its export stays as it was then: without the `credited` total and the sheets added since.
         """

@@ -75,9 +75,9 @@ def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell
     A sampled run distributes the features of a minor interlude across the ways, so that all pairs still
     occur.
     """
-    needed = INTERLUDES[interlude].only_with
-    features = list(needed or FEATURES)
-    if not (full or needed or interlude in MAIN_INTERLUDES):
+    required_features = INTERLUDES[interlude].only_with
+    features = list(required_features or FEATURES)
+    if not (full or required_features or interlude in MAIN_INTERLUDES):
         features = (
             features[_WAYS_WITH_ALL_FEATURES.index(way) :: len(_WAYS_WITH_ALL_FEATURES)]
             if way in _WAYS_WITH_ALL_FEATURES

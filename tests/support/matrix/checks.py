@@ -28,13 +28,13 @@ from tests.support.money_stories.snapshot import ACTIVE, signed_total
 
 def active_items_of(*orders: Json) -> list[Json]:
     """Return the tickets and extras that are active or held."""
-    seats = (seat for order in orders if order["status"] in ACTIVE for seat in order["seats"])
-    return [seat for seat in seats if seat["status"] in ("active", "held")]
+    items = (item for order in orders if order["status"] in ACTIVE for item in order["seats"])
+    return [item for item in items if item["status"] in ("active", "held")]
 
 
 def tickets_of(order: Json) -> list[Json]:
     """Return the active tickets, without add-ons and without the additional admissions of a group ticket."""
-    return [seat for seat in active_items_of(order) if "addon_to" not in seat and "part_of" not in seat]
+    return [item for item in active_items_of(order) if "addon_to" not in item and "part_of" not in item]
 
 
 def amount(name: str, *orders: Json) -> int:
@@ -42,9 +42,9 @@ def amount(name: str, *orders: Json) -> int:
     return sum(order.get("payment", {}).get(f"{name}_minor", 0) for order in orders)
 
 
-def _names(seats: list[Json]) -> list[str]:
+def _names(items: list[Json]) -> list[str]:
     """Return a sorted list with the ticket type and time slot of each item."""
-    return sorted(" ".join(select(seat, "category", "slot").values()) for seat in seats)
+    return sorted(" ".join(select(item, "category", "slot").values()) for item in items)
 
 
 def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: list[Mail]) -> None:
@@ -66,23 +66,27 @@ def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: lis
 
 
 async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
-    wanted = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
-    admitting = [ticket.seat for ticket in outcome.tickets if ticket.seat["category"] != DONATION]
+    expected_items = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
+    admission_tickets = [ticket.seat for ticket in outcome.tickets if ticket.seat["category"] != DONATION]
     # A group ticket admits `sale.admits` people, each of whom has an item in the order.
-    expect("places", _names(active_items_of(order)), _names(wanted + admitting * (shop.sale.admits - 1)))
+    expect(
+        "places",
+        _names(active_items_of(order)),
+        _names(expected_items + admission_tickets * (shop.sale.admits - 1)),
+    )
     expect("the total", amount("total", order), outcome.total_minor)
     if "hall" in shop.sale.event:
-        seats = {seat.get("spot") for seat in active_items_of(order)} - {None}
-        expect("the number of reserved seats", len(seats), len(admitting) * shop.sale.admits)
+        seats = {item.get("spot") for item in active_items_of(order)} - {None}
+        expect("the number of reserved seats", len(seats), len(admission_tickets) * shop.sale.admits)
         rows = {
-            (seat.get("part_of", seat["number"]), seat["spot"].rpartition("/")[0])
-            for seat in active_items_of(order)
-            if "spot" in seat
+            (item.get("part_of", item["number"]), item["spot"].rpartition("/")[0])
+            for item in active_items_of(order)
+            if "spot" in item
         }
-        expect("rows or tables, one for each ticket", len(rows), len(admitting))
-    for seat, ticket in zip(tickets_of(order), outcome.tickets, strict=True):
+        expect("rows or tables, one for each ticket", len(rows), len(admission_tickets))
+    for item, ticket in zip(tickets_of(order), outcome.tickets, strict=True):
         if "spot" in ticket.seat:
-            expect("the reserved seat", seat["spot"], ticket.seat["spot"])
+            expect("the reserved seat", item["spot"], ticket.seat["spot"])
     if "form" in shop.sale.event:
         await _check_answers(shop, order, outcome)
     if "access_codes" in shop.sale.event:
@@ -92,19 +96,19 @@ async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
 async def _check_answers(shop: Shop, order: Json, outcome: Outcome) -> None:
     path = f"/v1/registrations/{order['id']}"
     view = await shop.get(path)
-    for seat, ticket in zip(tickets_of(view["registration"]), outcome.tickets, strict=True):
+    for item, ticket in zip(tickets_of(view["registration"]), outcome.tickets, strict=True):
         answers = ticket.seat.get("answers", {})
-        expect("answered questions", sorted(seat["answers"]), sorted(answers))
+        expect("answered questions", sorted(item["answers"]), sorted(answers))
         for question, answer in answers.items():
             if answer == UPLOAD:
                 file = await shop.client.request(
-                    "GET", f"{path}/answer-file?question={question}&seat={seat['number']}"
+                    "GET", f"{path}/answer-file?question={question}&seat={item['number']}"
                 )
                 expect("the file", file.content, PDF)
             else:
-                expect("the answer", seat["answers"][question], answer)
+                expect("the answer", item["answers"][question], answer)
         missing = [
-            entry["question"] for entry in view.get("missing_answers", ()) if entry["seat"] == seat["number"]
+            entry["question"] for entry in view.get("missing_answers", ()) if entry["seat"] == item["number"]
         ]
         expect("missing answers", sorted(missing), sorted(ticket.missing_answers))
 
@@ -123,15 +127,17 @@ def check_mailed_amounts(orders: list[Json], mails: list[Mail]) -> None:
     """Check that the latest mail asks for exactly what is due, and names no other total."""
     expect("a mail is sent", bool(mails), True)
 
-    def mailed(label: str) -> set[int]:
+    def mailed_amounts(label: str) -> set[int]:
         return {
             int(Decimal(euros) * 100)
             for euros in re.findall(rf"(?:{label}) €(\d+(?:\.\d+)?)", mails[-1].text)
         }
 
     due = amount("due", *orders)
-    expect("the mail asks for", mailed(r"[Tt]o pay[\w ]*:|Please transfer"), {due} if due > 0 else set())
-    expect("other totals in the mail", mailed("Total:") - {amount("total", *orders)}, set())
+    expect(
+        "the mail asks for", mailed_amounts(r"[Tt]o pay[\w ]*:|Please transfer"), {due} if due > 0 else set()
+    )
+    expect("other totals in the mail", mailed_amounts("Total:") - {amount("total", *orders)}, set())
 
 
 def check_mailed_times(shop: Shop, outcome: Outcome, mails: list[Mail]) -> datetime | None:

@@ -2,7 +2,7 @@
 
 A cell combines a way to get tickets, event features, and an interlude: a change to the event before the
 tickets are issued. The outcome is the checkout's result and price, adjusted by the way's differences in
-`exceptions.py`. A `seat` is the JSON of one ordered ticket. The model follows the organizers' manual and
+`exceptions.py`. An `item` is the JSON of one ordered ticket. The model follows the organizers' manual and
 imports nothing from Veltrix.
 """
 
@@ -32,7 +32,7 @@ from tests.support.matrix.sales import (
 
 @dataclass(frozen=True)
 class Ticket:
-    """An expected ticket. `seat` is its JSON in the order, and `starts` has the start time of each day."""
+    """An expected ticket. `item` is its JSON in the order, and `starts` has the start time of each day."""
 
     seat: Json
     price_minor: int
@@ -66,20 +66,20 @@ class Model:
 
     def outcome(self) -> Outcome | None:
         """Return the expected outcome, or None if the request must be refused."""
-        seats = self._requested_seats()
-        if self._is_refused(seats):
+        items = self._requested_seats()
+        if self._is_refused(items):
             return None
-        usable = [self._usable_part(seat) for seat in seats]
-        if not any(usable) or (usable != seats and Rule.DROPS_LAPSED_PARTS not in self._differences):
+        usable = [self._usable_part(item) for item in items]
+        if not any(usable) or (usable != items and Rule.DROPS_LAPSED_PARTS not in self._differences):
             return None
-        if self._cell.way is Way.WAITLIST and all(seat["category"] == DONATION for seat in usable if seat):
+        if self._cell.way is Way.WAITLIST and all(item["category"] == DONATION for item in usable if item):
             return None
-        tickets = [self._ticket(seat) for seat in usable if seat]
+        tickets = [self._ticket(item) for item in usable if item]
         # Tickets that the buyer did not give up still count for a quantity discount.
-        total = self._total(tickets, len(seats))
-        returned = total - self._total(tickets[1:], len(seats) - 1)
+        total = self._total(tickets, len(items))
+        returned = total - self._total(tickets[1:], len(items) - 1)
         if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:
-            returned = self._total(tickets[:1], len(seats))
+            returned = self._total(tickets[:1], len(items))
         terms = self._cell.before if Rule.KEEPS_TERMS in self._differences else self._sale
         return Outcome(tuple(tickets), total, returned * terms.event["refund_steps"][0]["percent"] // 100)
 
@@ -89,10 +89,10 @@ class Model:
             lacking.append("spot")
         if Rule.FORGETS_ANSWERS in self._differences:
             lacking.append("answers")
-        seats = without(self._sale.party, *lacking)
+        items = without(self._sale.party, *lacking)
         if Rule.LEAVES_FILES in self._differences:
-            seats = without(seats, FILE_QUESTION)
-        return seats[-1:] if self._cell.way is Way.PASS else seats
+            items = without(items, FILE_QUESTION)
+        return items[-1:] if self._cell.way is Way.PASS else items
 
     # Validity
 
@@ -101,16 +101,16 @@ class Model:
         """Whether the order needs capacity from the next price tier, because the current tier is sold out."""
         return self._sale.is_step_sold_out and self._cell.way not in WAYS_KEEPING_SEATS
 
-    def _is_refused(self, seats: list[Json]) -> bool:
+    def _is_refused(self, items: list[Json]) -> bool:
         sale = self._sale
         has_ended = self._is_over(sale.days[-1]) and self._cell.way not in (
             *AMENDING_WAYS,
             *WAYS_KEEPING_SEATS,
         )
-        is_full = sale.quota < len(seats) and self._cell.way not in (*WAYS_KEEPING_SEATS, Way.CHANGE_OF_TYPE)
+        is_full = sale.quota < len(items) and self._cell.way not in (*WAYS_KEEPING_SEATS, Way.CHANGE_OF_TYPE)
         is_full |= self._needs_next_step and Rule.NEXT_PRICE_STEP not in self._differences
-        is_dearer = _price(sale.ticket_type) > _price(self._cell.before.ticket_type)
-        if has_ended or is_full or (is_dearer and Rule.NO_DEARER_DATE in self._differences):
+        price_has_risen = _price(sale.ticket_type) > _price(self._cell.before.ticket_type)
+        if has_ended or is_full or (price_has_risen and Rule.NO_DEARER_DATE in self._differences):
             return True
         needs_code = any("discount" not in code for code in sale.event.get("access_codes", ()))
         violated = {
@@ -118,36 +118,36 @@ class Model:
             Policy.TYPE_SALE_PERIOD: "closes_at" in self._interlude.plan.ticket_type,
             Policy.WITHDRAWN_TYPE: "closes_at" in self._interlude.change.ticket_type,
             Policy.HIDDEN_TYPE: "hidden" in sale.ticket_type
-            and not (needs_code and self._uses_code(seats[-1])),
+            and not (needs_code and self._uses_code(items[-1])),
             Policy.REQUIRED_CODE: needs_code and "access_code" not in self._order,
-            Policy.ORDER_LIMIT: len(seats) > sale.event.get("seats_per_registration", len(seats)),
-            Policy.PERSONAL_LIMIT: len(seats) > sale.event.get("seats_per_person", len(seats)),
+            Policy.ORDER_LIMIT: len(items) > sale.event.get("seats_per_registration", len(items)),
+            Policy.PERSONAL_LIMIT: len(items) > sale.event.get("seats_per_person", len(items)),
             Policy.INVITATION: "invited_only" in sale.event
             and self._cell.way not in (Way.INVITATION, Way.COMPANION),
-            Policy.REQUIRED_ANSWER: any(self._missing_answers(seat) - {FILE_QUESTION} for seat in seats),
+            Policy.REQUIRED_ANSWER: any(self._missing_answers(item) - {FILE_QUESTION} for item in items),
         }
         # A policy that is listed among the way's differences does not apply to that way.
         return any(violated[policy] for policy in violated.keys() - self._differences)
 
-    def _usable_part(self, seat: Json) -> Json | None:
+    def _usable_part(self, item: Json) -> Json | None:
         """Return the ticket without add-ons whose slot has lapsed, or None if the ticket itself is
         unusable.
         """
-        if not any(map(self._is_day_usable, self._days(seat))):
+        if not any(map(self._is_day_usable, self._days(item))):
             return None
         has_begun = self._interlude.until > DAYS[FIRST_DAY] + SLOT_DELAY
         is_too_late = has_begun and Policy.BEGUN_SLOT not in self._differences
-        if "slot" in seat and self._cell.way in WAYS_KEEPING_SEATS:
+        if "slot" in item and self._cell.way in WAYS_KEEPING_SEATS:
             is_too_late = False  # the ticket has its slot already
         if self._interlude.cancels_slot or is_too_late or not self._is_day_usable(FIRST_DAY):
-            return None if "slot" in seat else without(seat, "timed_addons")
-        return seat
+            return None if "slot" in item else without(item, "timed_addons")
+        return item
 
-    def _days(self, seat: Json) -> tuple[str, ...]:
+    def _days(self, item: Json) -> tuple[str, ...]:
         return (
             (FIRST_DAY,)
-            if "slot" in seat
-            else self._sale.categories[seat["category"]].get("days", self._sale.days)
+            if "slot" in item
+            else self._sale.categories[item["category"]].get("days", self._sale.days)
         )
 
     def _is_cancelled(self, day: str) -> bool:
@@ -161,71 +161,71 @@ class Model:
             not self._is_over(day) or Policy.PAST_PERIOD in self._differences
         )
 
-    def _missing_answers(self, seat: Json) -> frozenset[str]:
+    def _missing_answers(self, item: Json) -> frozenset[str]:
         questions = self._sale.event.get("form", {}).get("questions", ())
-        asked = {question["key"] for question in questions if seat["category"] in question["categories"]}
-        return frozenset(asked - seat.get("answers", {}).keys())
+        asked = {question["key"] for question in questions if item["category"] in question["categories"]}
+        return frozenset(asked - item.get("answers", {}).keys())
 
     # Prices
 
-    def _ticket(self, seat: Json) -> Ticket:
-        original_type = self._cell.before.categories[seat["category"]]
+    def _ticket(self, item: Json) -> Ticket:
+        original_type = self._cell.before.categories[item["category"]]
         keeps_price = Rule.KEEPS_LIST_PRICE in self._differences
         type_key = (
             NEXT_PRICE_STEP_TYPE
-            if self._needs_next_step and seat["category"] == TESTED_TYPE
-            else seat["category"]
+            if self._needs_next_step and item["category"] == TESTED_TYPE
+            else item["category"]
         )
-        price = seat.get(
+        price = item.get(
             "price_minor", _price(original_type if keeps_price else self._sale.categories[type_key])
         )
-        price = 0 if Rule.PREPAID in self._differences else int(price * self._share(seat))
+        price = 0 if Rule.PREPAID in self._differences else int(price * self._share(item))
         starts = [
-            DAYS[day] + SLOT_DELAY * ("slot" in seat)
-            for day in self._days(seat)
+            DAYS[day] + SLOT_DELAY * ("slot" in item)
+            for day in self._days(item)
             if not self._is_cancelled(day)
         ]
         return Ticket(
-            seat | {"category": type_key},
+            item | {"category": type_key},
             price,
             tuple(starts),
-            self._uses_code(seat),
-            self._missing_answers(seat),
+            self._uses_code(item),
+            self._missing_answers(item),
         )
 
-    def _uses_code(self, seat: Json) -> bool:
-        is_added = seat["category"] == TESTED_TYPE and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
+    def _uses_code(self, item: Json) -> bool:
+        is_added = item["category"] == TESTED_TYPE and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
         is_discount = any("discount" in code for code in self._sale.event.get("access_codes", ()))
-        is_exempt = is_added or (is_discount and seat["category"] == DONATION)
+        is_exempt = is_added or (is_discount and item["category"] == DONATION)
         return "access_code" in self._order and not is_exempt
 
-    def _share(self, seat: Json) -> Fraction:
+    def _share(self, item: Json) -> Fraction:
         """Return the part of a ticket's days that is charged. A recorded past visit costs the full price."""
-        if seat["category"] == DONATION:
+        if item["category"] == DONATION:
             return Fraction(1)
-        had_place = self._cell.way in AMENDING_WAYS and seat["category"] == ORDINARY_TYPE
+        was_already_booked = self._cell.way in AMENDING_WAYS and item["category"] == ORDINARY_TYPE
         joins_late = self._sale.event.get("prorated") and not (
-            had_place or self._is_freely_priced(seat) or Rule.PAYS_FOR_PAST_DAYS in self._differences
+            was_already_booked or self._is_freely_priced(item) or Rule.PAYS_FOR_PAST_DAYS in self._differences
         )
-        days = charged = self._days(seat)
+        days = charged = self._days(item)
         if joins_late or Rule.DEDUCTS_REFUNDED_DAYS in self._differences:
             charged = [day for day in charged if not self._is_cancelled(day)]
         if joins_late:
             charged = [day for day in charged if not self._is_over(day)]
         return Fraction(len(charged or days), len(days))
 
-    def _is_stated(self, seat: Json) -> bool:
+    def _is_stated(self, item: Json) -> bool:
         """Return whether the request sets the ticket's price explicitly, and the way accepts such a price."""
-        return Rule.STATED_PRICE in self._differences and "price_minor" in seat
+        return Rule.STATED_PRICE in self._differences and "price_minor" in item
 
-    def _is_freely_priced(self, seat: Json) -> bool:
+    def _is_freely_priced(self, item: Json) -> bool:
         """Return whether the request chooses the price: an explicit price, a donation, or pay what you
         want.
         """
         return (
-            self._is_stated(seat)
-            or seat["category"] == DONATION
-            or "minimum_minor" in self._sale.categories[seat["category"]]
+            self._is_stated(item)
+            or item["category"] == DONATION
+            or "minimum_minor" in self._sale.categories[item["category"]]
         )
 
     def _total(self, tickets: list[Ticket], party_size: int) -> int:

@@ -104,15 +104,15 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
         if checks.amount("due", order) > 0:
             await shop.record_payment(order)
     # The buyer accesses the order with the secret token from the mailed link.
-    own_path = "/v1/registrations/" + await shop.mailed(r"/r/(r1\w+)")
+    buyer_path = "/v1/registrations/" + await shop.mailed(r"/r/(r1\w+)")
     if outcome.total_minor:
         was_requested = "invoice" in shop.sale.order and Lacks("invoice") not in differences_of(way)
         await checks.check_invoice(shop, orders, was_requested=was_requested)
-    order = (await shop.get(own_path, public=True))["registration"]
+    order = (await shop.get(buyer_path, public=True))["registration"]
     expect("the status after paying", order["status"], "confirmed")
     if len(outcome.tickets) > 1 and interlude.until == BEFORE_EVENT and not interlude.cancels_day:
-        await checks.check_return(shop, own_path, order, outcome)
-    code = [seat["ticket"] for seat in checks.active_items_of(order) if "ticket" in seat][-1]
+        await checks.check_return(shop, buyer_path, order, outcome)
+    code = [item["ticket"] for item in checks.active_items_of(order) if "ticket" in item][-1]
     if arrival:
         yield arrival
         expect("admitted at the mailed time", await checks.door_admits(shop, code), True)

@@ -61,14 +61,14 @@ class Sale:
     @property
     def party(self) -> list[Json]:
         """The request bodies of the ordered tickets."""
-        seats = [self.seat] * PARTY_SIZE
+        tickets = [self.seat] * PARTY_SIZE
         if self.mixed_party:
-            seats[0] = {"category": ORDINARY_TYPE} | select(self.seat, "spot")
+            tickets[0] = {"category": ORDINARY_TYPE} | select(self.seat, "spot")
         if DONATION in self.categories:
-            seats[0] = {"category": DONATION}
+            tickets[0] = {"category": DONATION}
         return [
-            seat | {"spot": seat["spot"].format(1 + index * self.admits)} if "spot" in seat else seat
-            for index, seat in enumerate(seats)
+            ticket | {"spot": ticket["spot"].format(1 + index * self.admits)} if "spot" in ticket else ticket
+            for index, ticket in enumerate(tickets)
         ]
 
     def event_body(self) -> Json:
@@ -138,8 +138,8 @@ def shifted(body: Any, shift: timedelta) -> Any:
     return {name: shifted(value, shift) for name, value in body.items()} | times
 
 
-def extras_of(seat: Json) -> list[Json]:
-    return [*({"category": key} for key in seat.get("addons", ())), *seat.get("timed_addons", ())]
+def extras_of(ticket: Json) -> list[Json]:
+    return [*({"category": key} for key in ticket.get("addons", ())), *ticket.get("timed_addons", ())]
 
 
 def local_time(moment: datetime) -> str:

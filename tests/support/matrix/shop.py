@@ -240,24 +240,27 @@ class Shop:
         `a.` is an add-on and `t.` an add-on's time slot.
         """
         fields = fields | {"step": "details", "redraw": "details", "seats": len(self.sale.party)}
-        fields |= Counter(f"n.{seat['category']}" for seat in self.sale.party)
+        fields |= Counter(f"n.{ticket['category']}" for ticket in self.sale.party)
         fields |= {"code": self.sale.order["access_code"]} if "access_code" in self.sale.order else {}
         people = [
             person
-            for seat in self.sale.party
+            for ticket in self.sale.party
             for person in [
-                seat,
-                *[select(seat, "category")] * (self.sale.categories[seat["category"]].get("admits", 1) - 1),
+                ticket,
+                *[select(ticket, "category")]
+                * (self.sale.categories[ticket["category"]].get("admits", 1) - 1),
             ]
         ]
-        for index, seat in enumerate(people):
-            fields |= {"slot": seat["slot"]} if "slot" in seat else {}
-            values = {name: seat[name] for name in ("category", "spot") if name in seat}
+        for index, ticket in enumerate(people):
+            fields |= {"slot": ticket["slot"]} if "slot" in ticket else {}
+            values = {name: ticket[name] for name in ("category", "spot") if name in ticket}
             values |= (
-                {f"price.{seat['category']}": seat["price_minor"] // 100} if "price_minor" in seat else {}
+                {f"price.{ticket['category']}": ticket["price_minor"] // 100}
+                if "price_minor" in ticket
+                else {}
             )
-            values |= {f"a.{key}": key for key in seat.get("addons", ())}
-            values |= {f"t.{extra['category']}": extra["slot"] for extra in seat.get("timed_addons", ())}
+            values |= {f"a.{key}": key for key in ticket.get("addons", ())}
+            values |= {f"t.{extra['category']}": extra["slot"] for extra in ticket.get("timed_addons", ())}
             fields |= {f"s{index}.{name}": value for name, value in values.items()}
         response = await self.client.transport.request("POST", page, FORM_HEADERS, urlencode(fields).encode())
         total = re.search(rb'name="total" value="(\d+)"', response.content)

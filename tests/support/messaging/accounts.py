@@ -37,7 +37,7 @@ class Resolver:
     async def __call__(self, host: str, port: int):
         if host not in ("127.0.0.1", "alias.test"):
             raise socket.gaierror(socket.EAI_NONAME, "unknown")
-        return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (self.address, port))]
+        return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (self.address, port))]
 
 
 @dataclass
@@ -103,13 +103,13 @@ async def mail_account_harness(
     **changes: Any,
 ):
     """Run a console, the notification service, and an SMTP server that requires STARTTLS and a login."""
-    for_server, for_client = certificate(directory)
+    server_tls, client_tls = certificate(directory)
     resolver, spool = Resolver(), Spool(directory / "spool")
     sockets = GuardedSockets(networks, names=HostResolver(resolver))
     async with AsyncExitStack() as stack:
         microsoft = await stack.enter_async_context(running_token_endpoint())
         servers = AccountServers(
-            sockets.connect, partial(MicrosoftTokens, microsoft.url, networks), tls or for_client
+            sockets.connect, partial(MicrosoftTokens, microsoft.url, networks), tls or client_tls
         )
         for part in (spool, sockets, servers):
             stack.push_async_callback(part.close)
@@ -141,6 +141,6 @@ async def mail_account_harness(
         await service.start()
         stack.push_async_callback(service.stop)
         server = await stack.enter_async_context(
-            serving(MailServer(tokens=microsoft.tokens), tls=for_server, login=True)
+            serving(MailServer(tokens=microsoft.tokens), tls=server_tls, login=True)
         )
         yield MailAccountHarness(platform, sign_in, server, directory / "spool", resolver, microsoft)

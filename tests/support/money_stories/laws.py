@@ -156,14 +156,14 @@ def journal_agrees_with_the_world(player: Player) -> Violations:
     for person in world.people:
         entries = snapshot.entries(person)
         online = [entry for entry in entries if entry["source"] == "provider"]
-        by_bank = _received(entry for entry in entries if entry["source"] == "transfer")
+        recorded = _received(entry for entry in entries if entry["source"] == "transfer")
         yield from _compare("card payments", person, _received(online), world.paid_by_card(person))
         yield from _compare(
             "card refunds", person, _refunded(online) + _sending(online), world.refunded_to_card(person)
         )
         yield from _compare("waiting refunds", person, _sending(online), world.waiting_for_balance(person))
-        if by_bank + _unmatched_transfers(snapshot, person) < world.paid_by_bank(person):
-            detail = f"{person} transferred {euros(world.paid_by_bank(person))}, and has {euros(by_bank)}"
+        if recorded + _unmatched_transfers(snapshot, person) < world.paid_by_bank(person):
+            detail = f"{person} transferred {euros(world.paid_by_bank(person))}, and has {euros(recorded)}"
             yield Violation(Law.ACCOUNTS, "a bank transfer is not recorded as its payer's", detail)
     for purchase in world.purchases:
         people = purchase.people
@@ -230,10 +230,10 @@ def journal_agrees_with_orders(player: Player) -> Violations:
     world, snapshot = player.world, player.snapshot
     entries = snapshot.entries(*world.people)
     for payment in dict.fromkeys(entry["payment"] for entry in entries):
-        own = [entry for entry in entries if entry["payment"] == payment]
-        if stuck := pot_balance(own, "transit", "unassigned"):
+        payment_entries = [entry for entry in entries if entry["payment"] == payment]
+        if stuck := pot_balance(payment_entries, "transit", "unassigned"):
             yield Violation(Law.ACCOUNTS, "money stays in transit", euros(stuck))
-        if len({entry["payer"] for entry in own}) > 1:
+        if len({entry["payer"] for entry in payment_entries}) > 1:
             yield Violation(Law.PAYERS, "a payment changes its payer", payment)
     for order, sums in snapshot.orders.items():
         charged = snapshot.charged(order, "price", "fee")
@@ -311,10 +311,12 @@ def _secrets(player: Player, sighting: Sighting) -> Iterator[tuple[str, Person]]
         if number in text:
             yield "invoice", player.snapshot.recipient(invoice)
     for person in player.world.people:
-        introduced = {person, sighting.person} == player.introduced and not sighting.where.startswith("GET")
+        may_know_name = {person, sighting.person} == player.introduced and not sighting.where.startswith(
+            "GET"
+        )
         if person.company["name"] in text:
             yield "invoice", person
-        elif person.surname.lower() in lower_text and not introduced:
+        elif person.surname.lower() in lower_text and not may_know_name:
             yield "name", person
         if any(account in text or _in_groups(account) in text for account in person.accounts):
             yield "bank account", person
@@ -410,17 +412,17 @@ def chargebacks_follow_the_provider(player: Player) -> Violations:
             if entry["payment"] == world.provider.payment_id(payment)
         ]
         chargebacks = [entry for entry in entries if entry["kind"].startswith("chargeback")]
-        taken, not_offset = world.charged_back(payment), -pot_balance(entries, "disputed")
+        charged_back_minor, not_offset = world.charged_back(payment), -pot_balance(entries, "disputed")
         is_lost = payment.dispute_status == "lost"
         symptoms = {
-            "its amount differs": pot_balance(chargebacks, "outside") != taken,
+            "its amount differs": pot_balance(chargebacks, "outside") != charged_back_minor,
             "more is offset than was taken": not_offset < 0,
-            "it is refunded too": taken and len(payment.refunds) > refunds_before,
-            "it is listed as refundable": taken and pot_balance(entries, "owed", "undecided"),
+            "it is refunded too": charged_back_minor and len(payment.refunds) > refunds_before,
+            "it is listed as refundable": charged_back_minor and pot_balance(entries, "owed", "undecided"),
             "lost money still pays": is_lost and pot_balance(entries, "price", "fee"),
             "tickets are unpaid without a loss": not is_lost
             and pot_balance(chargebacks, "price") < 0
-            and taken,
+            and charged_back_minor,
         }
         yield from (
             Violation(Law.DISPUTES, symptom, str(payer)) for symptom, applies in symptoms.items() if applies
@@ -487,8 +489,12 @@ async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
 def _in_open_disputes(player: Player) -> int:
     """Sum the charged-back money that still covers tickets and fees."""
     world = player.world
-    taken = set(map(world.provider.payment_id, filter(world.charged_back, world.provider.payments.values())))
-    entries = [entry for entry in player.snapshot.entries(*world.people) if entry["payment"] in taken]
+    charged_back_ids = set(
+        map(world.provider.payment_id, filter(world.charged_back, world.provider.payments.values()))
+    )
+    entries = [
+        entry for entry in player.snapshot.entries(*world.people) if entry["payment"] in charged_back_ids
+    ]
     return pot_balance(entries, "price", "fee")
 
 

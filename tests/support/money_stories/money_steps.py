@@ -58,10 +58,10 @@ def _pay_page(player: Player, session: str, payer: Person) -> None:
 
 async def pay_online(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.holders() if actor.registration.payable)
-    hesitates = choose.chance(8)
-    player.narrate(f"{actor} {'opens the payment page' if hesitates else 'pays online'}.")
+    leaves_page_open = choose.chance(8)
+    player.narrate(f"{actor} {'opens the payment page' if leaves_page_open else 'pays online'}.")
     if session := await _open_page(player, actor):
-        if hesitates:
+        if leaves_page_open:
             player.world.open_pages[session] = actor.person
         else:
             _pay_page(player, session, actor.person)
@@ -117,12 +117,12 @@ async def _refund_part(player: Player, actor: Actor, operation: str, body: Json,
 
     before_minor, registration = retained_minor(), actor.registration
     prices_minor = sum(seat["price"]["amount_minor"] for seat in registration.seats)
-    is_plain = prices_minor == before_minor == player.world.paid_by(*actor.purchase.people)
-    is_plain &= registration.amount("paid") == registration.amount("total") == prices_minor
+    must_be_exact = prices_minor == before_minor == player.world.paid_by(*actor.purchase.people)
+    must_be_exact &= registration.amount("paid") == registration.amount("total") == prices_minor
     is_accepted = (await player.act(None, f"{actor.path}/{operation}", body)).ok
     await player.observe()
     released_minor, expected_minor = before_minor - retained_minor(), asked_minor * is_accepted
-    if released_minor > expected_minor or (is_plain and released_minor < expected_minor):
+    if released_minor > expected_minor or (must_be_exact and released_minor < expected_minor):
         detail = f"{euros(released_minor)} instead of {euros(expected_minor)}"
         return [Violation(Law.DECISIONS, "a partial refund differs from the request", detail)]
     return None
@@ -169,27 +169,29 @@ async def _compensate(player: Player, payment: str) -> None:
 
 async def pay_by_bank(player: Player, choose: Chooser):
     """Make a bank transfer, and upload a statement with either this transfer or all transfers so far."""
-    late = choose.chance(8)
+    may_pay_when_not_due = choose.chance(8)
     actor = choose(
         actor
         for actor in player.holders()
-        if actor.registration.payable or (late and actor.registration.amount("total"))
+        if actor.registration.payable or (may_pay_when_not_due and actor.registration.amount("total"))
     )
     payer, registration, bank = actor.person, actor.registration, player.world.bank
-    earlier = [row.amount_minor for row in bank.incoming if row.payer is payer]
+    earlier_amounts = [row.amount_minor for row in bank.incoming if row.payer is payer]
     due_minor = (
         await _due_for_all_dates(player, actor) or registration.payable or registration.amount("total")
     )
-    amount_minor = earlier[-1] if earlier and choose.chance(2) else _amount(choose, due_minor)
-    shared = choose.chance(3 if earlier else 8)
-    name = f"Kim and {payer.name}" if shared else payer.name
+    amount_minor = earlier_amounts[-1] if earlier_amounts and choose.chance(2) else _amount(choose, due_minor)
+    is_joint_account = choose.chance(3 if earlier_amounts else 8)
+    name = f"Kim and {payer.name}" if is_joint_account else payer.name
     reference = registration.data["payment"]["reference"]
-    text = f"{reference} {'our' if shared else 'my'} tickets"
-    row = BankTransfer(payer, name, payer.accounts[shared], player.transport.now().date(), amount_minor, text)
+    text = f"{reference} {'our' if is_joint_account else 'my'} tickets"
+    row = BankTransfer(
+        payer, name, payer.accounts[is_joint_account], player.transport.now().date(), amount_minor, text
+    )
     # A row identical to an earlier one counts as a new transfer only if the statement has both.
     overlapping = choose.chance(4) or row in bank.incoming
     player.world.paid_for[reference] = registration.id
-    account = "a shared" if shared else "their own"
+    account = "a shared" if is_joint_account else "their own"
     player.narrate(
         f"{actor} transfers {euros(amount_minor)} from {account} account{' (full statement)' * overlapping}."
     )
@@ -201,22 +203,25 @@ async def pay_after_transfer(player: Player, choose: Chooser):
 
     The amount is the unpaid part of their orders, or else the amount that was due before the ticket transfer.
     """
-    payer, asked = choose(player.world.asked.items(), lambda option: option[0])
+    payer, order_before_transfer = choose(player.world.asked.items(), lambda option: option[0])
     del player.world.asked[payer]
     journal = {row["order"] for row in player.snapshot.journal}
     orders = [order for order, buyer in player.world.buyers.items() if buyer is payer and order in journal]
     unpaid_minor = 0
     for order in orders:
         unpaid_minor += (await player.read(f"/v1/orders/{order}"))["due_minor"]
-    reference, amount_minor = asked["payment"]["reference"], unpaid_minor or asked["payment"]["due_minor"]
+    reference, amount_minor = (
+        order_before_transfer["payment"]["reference"],
+        unpaid_minor or order_before_transfer["payment"]["due_minor"],
+    )
     require(amount_minor > 0)
     day, text = player.transport.now().date(), f"{reference} earlier tickets"
-    player.world.paid_for[reference] = asked["id"]
+    player.world.paid_for[reference] = order_before_transfer["id"]
     player.narrate(
         f"{payer} transfers {euros(amount_minor)} with the reference from before they passed tickets on."
     )
     row = BankTransfer(payer, "Kim", payer.accounts[1], day, amount_minor, text)
-    await _import_transfer(player, asked["event"], row, overlapping=False)
+    await _import_transfer(player, order_before_transfer["event"], row, overlapping=False)
 
 
 async def _import_transfer(player: Player, event: str, row: BankTransfer, *, overlapping: bool) -> None:
@@ -318,10 +323,14 @@ def _note_cash(player: Player, registration: Registration, amount_minor: int) ->
 
 async def pay_at_door(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer() if actor.registration.payable)
-    registration, for_all = actor.registration, await _due_for_all_dates(player, actor)
-    amount_minor = for_all or registration.payable
+    registration, booking_due_minor = actor.registration, await _due_for_all_dates(player, actor)
+    amount_minor = booking_due_minor or registration.payable
     player.narrate(f"{registration.holder} pays {euros(amount_minor)} at the door of {registration.event}.")
-    body = {"registration": registration.id, "amount_minor": amount_minor, "all_dates": bool(for_all)}
+    body = {
+        "registration": registration.id,
+        "amount_minor": amount_minor,
+        "all_dates": bool(booking_due_minor),
+    }
     body["scan_id"] = f"scan-{len(player.lines):08d}"
     if (await player.act(None, f"/v1/events/{registration.event.id}/door-payments", body)).ok:
         _note_cash(player, registration, amount_minor)
@@ -329,8 +338,8 @@ async def pay_at_door(player: Player, choose: Chooser):
 
 async def record_payment(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer() if actor.registration.payable)
-    for_all = 0 if choose.chance(4) else await _due_for_all_dates(player, actor)
-    amount_minor = _amount(choose, for_all or actor.registration.payable)
+    booking_due_minor = 0 if choose.chance(4) else await _due_for_all_dates(player, actor)
+    amount_minor = _amount(choose, booking_due_minor or actor.registration.payable)
     details = {
         "plain": {},
         "as a transfer": {"source": "transfer", "reference": actor.registration.data["payment"]["reference"]},
@@ -340,8 +349,10 @@ async def record_payment(player: Player, choose: Chooser):
     how = choose(
         ["plain", "plain", "as a transfer", "as a transfer", "backdated", "backdated", "waiving the rest"]
     )
-    player.narrate(f"{actor} records {euros(amount_minor)}{' for all dates' * bool(for_all)} ({how}).")
-    path = f"{actor.path}{'/dates' * bool(for_all)}/payments"
+    player.narrate(
+        f"{actor} records {euros(amount_minor)}{' for all dates' * bool(booking_due_minor)} ({how})."
+    )
+    path = f"{actor.path}{'/dates' * bool(booking_due_minor)}/payments"
     if (await player.act(None, path, {"amount_minor": amount_minor} | details[how])).ok:
         _note_cash(player, actor.registration, amount_minor)
 
@@ -365,9 +376,9 @@ async def undo_mistake(player: Player, choose: Chooser):
 async def refund_by_hand(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer() if actor.registration.refundable)
     entries = player.snapshot.entries(*actor.purchase.people)
-    own = [entry for entry in entries if entry["registration"] == actor.registration.id]
+    registration_entries = [entry for entry in entries if entry["registration"] == actor.registration.id]
     if await _hand_back(player, actor) and actor.registration.refundable > pot_balance(
-        own, "owed", "undecided"
+        registration_entries, "owed", "undecided"
     ):
         return [Violation(Law.ACCOUNTS, "money in an open refund file is refunded by hand", "")]
     return None
@@ -441,8 +452,10 @@ async def claim_refund(player: Player, choose: Chooser):
 
 
 async def ask_for_invoice(player: Player, choose: Chooser):
-    anybody = choose.chance(10)
-    holders = [actor for actor in player.holders() if anybody or actor.registration.amount("total")]
+    include_free_orders = choose.chance(10)
+    holders = [
+        actor for actor in player.holders() if include_free_orders or actor.registration.amount("total")
+    ]
     actor = choose([*holders, *player.former_holders])
     person, for_company = actor.person, not choose.chance(3)
     actor.purchase.invoice_requested = True
@@ -486,10 +499,10 @@ async def wait(player: Player, choose: Chooser):
 
 async def end_month(player: Player, choose: Chooser):
     require(player.transport.can_skip_time and len(player.months()) < 3)
-    late_books, now = choose.chance(6), player.transport.now()
+    postpones_closing, now = choose.chance(6), player.transport.now()
     player.transport.skip(next_month(now) + timedelta(2, hours=10) - now)
     player.narrate(f"It is {player.transport.now().date()}.")
-    if not late_books:
+    if not postpones_closing:
         await player.settle()
         await close_months(player, choose)
 
@@ -514,13 +527,13 @@ async def settle_everything(player: Player, *, keep: bool) -> None:
         player.world.provider.top_up()
         await player.observe()
     for _ in range(SETTLING_ROUNDS):
-        lines = len(player.lines)
-        for chore in (_finish_open_items, partial(_decide_all, keep=keep), _send_refunds, _settle_by_hand):
-            done = len(player.lines)
-            await chore(player)
-            if len(player.lines) > done:
+        lines_before_round = len(player.lines)
+        for task in (_finish_open_items, partial(_decide_all, keep=keep), _send_refunds, _settle_by_hand):
+            lines_before_task = len(player.lines)
+            await task(player)
+            if len(player.lines) > lines_before_task:
                 await player.observe()
-        if len(player.lines) == lines:
+        if len(player.lines) == lines_before_round:
             return
 
 

@@ -30,7 +30,8 @@ JOB_POLL_S = 0.02
 QUIET_S = 0.3
 """The time for which the backlog must stay empty before the cluster counts as idle.
 
-Follow-up work is briefly only in a process's memory. If it is stored later than this, `resumes` notices it.
+Follow-up work is briefly only in a process's memory. If it is stored later than this,
+`has_new_activity` notices it.
 """
 BUSY_POLL_MAX_S = 1.0
 DEADLINE_S = limits.SERIES_AGAIN_MS / 1000 + 2 * limits.SERIES_LOOK_S

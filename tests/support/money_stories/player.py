@@ -133,9 +133,9 @@ class Sighting:
 class Player:
     """The client and state of one story.
 
-    `sightings` and `introduced` (the two parties of a ticket transfer) cover the current step only.
-    `link_owners` maps a link to the first person who saw it, and `views` to the registration it opens.
-    `paid_seats` holds the tickets and prices seen while nothing was due. `journal_rows` holds every row as
+    `sightings` and `transfer_parties` cover the current step only.
+    `link_owners` maps a link to the first person who saw it, and `registrations_by_link` to what it opens.
+    `paid_tickets` holds the tickets and prices seen while nothing was due. `journal_rows` holds every row as
     first read.
     """
 
@@ -422,8 +422,8 @@ def next_month(moment: datetime) -> datetime:
     return (first + timedelta(32)).replace(day=1)
 
 
-def seat_key(registration: Registration, seat: Json) -> tuple[str, int, int]:
-    return registration.id, seat["number"], seat["price"]["amount_minor"]
+def seat_key(registration: Registration, ticket: Json) -> tuple[str, int, int]:
+    return registration.id, ticket["number"], ticket["price"]["amount_minor"]
 
 
 def _route(path: str) -> str:

@@ -32,7 +32,6 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
     """
     world = player.world
     require(world.provider.has_balance or isinstance(world.provider, StripeDouble))
-    # `world.cards` maps the checkout id of each card payment to its payer.
     session, payer = choose(world.cards.items(), lambda card: card[1])
     purchase, payment = payer.purchase, world.provider.payments[session]
     require(world.refunded_for(purchase) == world.refunded_to_card(*purchase.people))

@@ -50,12 +50,12 @@ class Registration:
     @property
     def seats(self) -> list[Json]:
         """The active or held tickets and add-ons."""
-        seats = self.data["seats"] if self.active else ()
-        return [seat for seat in seats if seat["status"] in ("active", "held")]
+        items = self.data["seats"] if self.active else ()
+        return [item for item in items if item["status"] in ("active", "held")]
 
     @property
     def tickets(self) -> list[Json]:
-        return [seat for seat in self.seats if "addon_to" not in seat]
+        return [item for item in self.seats if "addon_to" not in item]
 
     def amount(self, name: str) -> int:
         """Return the named amount (total, paid, due, undecided or promised) in minor units."""
@@ -80,9 +80,9 @@ class Registration:
 class Snapshot:
     """The financial state that the platform reports at one moment.
 
-    `invoices` holds invoices and credit notes by number, and `questions` the unmatched bank transfers by id.
-    Questions, failed refunds and bank refunds have an added `event` key. `online` holds the totals of online
-    payments, `journal` all journal rows, and `orders` the orders of those rows by id.
+    `invoices` holds invoices and credit notes by number. Unmatched bank transfers ("payment questions" in the
+    API), failed refunds and bank refunds have an added `event` key. `journal` holds all journal rows, and
+    `orders` the orders of those rows by id.
     """
 
     world: World
@@ -97,10 +97,12 @@ class Snapshot:
     slots: dict[Event, list[Json]] = field(default_factory=dict)
 
     def of(self, purchase: Purchase) -> list[Registration]:
-        return [entry for entry in self.registrations if entry.holder.purchase is purchase]
+        return [
+            registration for registration in self.registrations if registration.holder.purchase is purchase
+        ]
 
     def registration(self, registration_id: str) -> Registration:
-        return next(entry for entry in self.registrations if entry.id == registration_id)
+        return next(registration for registration in self.registrations if registration.id == registration_id)
 
     def amount(self, purchase: Purchase, name: str) -> int:
         return sum(registration.amount(name) for registration in self.of(purchase))

@@ -50,9 +50,9 @@ class Chooser:
         self.choices.append(choice)
         return labelled[choice]
 
-    def chance(self, one_in: int) -> bool:
-        """Return True with a probability of one in `one_in`."""
-        return self([True, *[False] * (one_in - 1)])
+    def chance(self, n: int) -> bool:
+        """Return True with a probability of 1/n."""
+        return self([True, *[False] * (n - 1)])
 
 
 Action = Callable[[Player, Chooser], Awaitable[Iterable[Violation] | None]]

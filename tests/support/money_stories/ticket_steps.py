@@ -116,7 +116,7 @@ async def change_ticket(player: Player, choose: Chooser):
     actor = _choose_actor_with_tickets(player, choose)
     ticket = _choose_item(choose, actor.registration.tickets)
     category = choose(key for key in TICKETS if key != ticket["category"])
-    released = _refunded_or_owed(player, actor)
+    refunded_before = _refunded_or_owed(player, actor)
     player.narrate(f"{actor} changes a {ticket['category']} ticket to {category}.")
     await player.act(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
     if actor.person is None or actor.registration.amount("due"):
@@ -125,7 +125,7 @@ async def change_ticket(player: Player, choose: Chooser):
     prices = {seat["number"]: seat["price"]["amount_minor"] for seat in seats}
     difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[category]))
     promised = difference * REFUND_PERCENT[player.setup.terms] // 100
-    if (refunded := _refunded_or_owed(player, actor) - released) > promised + 1:
+    if (refunded := _refunded_or_owed(player, actor) - refunded_before) > promised + 1:
         detail = f"{euros(refunded)} is refunded, {euros(promised)} was promised"
         return [Violation(Law.DECISIONS, "a cheaper ticket ignores the refund terms", detail)]
     return None
@@ -192,8 +192,8 @@ async def transfer(player: Player, choose: Chooser):
     actor = _choose_actor_with_tickets(player, choose, of_cancelled_events=choose.chance(8))
     # Holders may not transfer a pass, so try that only rarely.
     require(actor.person is None or "card" not in actor.registration.data or choose.chance(5))
-    way = choose(["all tickets", "one seat", "an offer"])
-    ticket = _choose_item(choose, actor.registration.tickets) if way != "all tickets" else None
+    transfer_kind = choose(["all tickets", "one seat", "an offer"])
+    ticket = _choose_item(choose, actor.registration.tickets) if transfer_kind != "all tickets" else None
     name = choose(player.world.unused_names())
     registration, purchase = actor.registration, actor.purchase
     before = money_position(player.snapshot, purchase)
@@ -206,11 +206,11 @@ async def transfer(player: Player, choose: Chooser):
 
     new_holder = player.world.add_person(name, purchase)
     player.introduced = {registration.holder, new_holder}
-    what = f"a {ticket['category']} ticket ({way})" if ticket else way
+    what = f"a {ticket['category']} ticket ({transfer_kind})" if ticket else transfer_kind
     player.narrate(f"{actor} passes {what} on to {new_holder}.")
     body = {"contact": new_holder.contact}
-    links = set(registration.holder.links)
-    if way != "an offer":
+    links_before = set(registration.holder.links)
+    if transfer_kind != "an offer":
         response = await player.act(
             actor.person, f"{actor.path}/transfer", body | ({"seat": ticket["number"]} if ticket else {})
         )
@@ -222,10 +222,12 @@ async def transfer(player: Player, choose: Chooser):
     snapshot = await player.observe()
     violations = list(position_is_unchanged("passing on", before, money_position(snapshot, purchase)))
     is_charged = any(row["registration"] == registration.id for row in snapshot.journal)
-    if way == "all tickets" and response.ok and is_charged:
+    if transfer_kind == "all tickets" and response.ok and is_charged:
         await player.open_links()
-        working = {former.ref for former in player.former_holders if former.person is registration.holder}
-        if not working - links:
+        working_links = {
+            former.ref for former in player.former_holders if former.person is registration.holder
+        }
+        if not working_links - links_before:
             violations.append(Violation(Law.NEUTRAL, "the buyer gets no link to their order", ""))
     if was_paid and (
         due := sum(entry.payable for entry in snapshot.of(purchase) if entry.holder is new_holder)

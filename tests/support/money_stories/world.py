@@ -44,7 +44,7 @@ def euros(amount_minor: int) -> str:
 class Purchase:
     """One buyer's order, together with its later ticket transfers and rebookings.
 
-    `handed_back_minor` sums the manual refunds, whose recipient the API does not name. `parking_payer` is the
+    The API does not name the recipients of `manual_refunds_minor`. `parking_payer` is the
     person who added and paid the only parking space. `paid_elsewhere` lists the ticket types that were paid
     in another ticketing system.
     """
@@ -161,10 +161,10 @@ class CashPayment:
 class World:
     """All money and people of one scenario.
 
-    `cards` and `open_pages` map completed and open checkouts to their payer. `compensations` are failed
-    refunds paid out in another way. `mistyped` are addresses that belong to a stranger. `buyers` maps an
-    order to its first holder, and `paid_for` a payment reference to its registration. `asked` maps a person
-    to the unpaid registration that they transferred, as it was then.
+    `card_payers` and `open_pages` map completed and open checkouts to their payer. `compensations` are failed
+    refunds paid out in another way. `mistyped_addresses` belong to strangers. `buyers` maps an order to its
+    first holder. `unpaid_at_transfer` maps a person to the unpaid registration that they transferred, as it
+    was then.
     """
 
     provider: StripeDouble | MollieDouble

@@ -43,10 +43,10 @@ class CommandResult:
 
 
 class _Countdown:
-    """A counter of changes that ends the process before change number `at`, or never if `at` is 0."""
+    """A counter of changes that ends the process before change number `die_at`, or never if that is 0."""
 
-    def __init__(self, at: int) -> None:
-        self.at, self.count = at, 0
+    def __init__(self, die_at: int) -> None:
+        self.at, self.count = die_at, 0
 
     def change(self) -> None:
         self.count += 1
@@ -117,7 +117,7 @@ def _stop_when_open() -> None:
     serving.serve = serve
 
 
-def _child(arguments: tuple[str, ...], home: str, at: int, output: str) -> None:
+def _child(arguments: tuple[str, ...], home: str, die_at: int, output: str) -> None:
     from tests.support.moving import preloaded
     from veltrix.cli import app
 
@@ -129,7 +129,7 @@ def _child(arguments: tuple[str, ...], home: str, at: int, output: str) -> None:
     os.dup2(descriptor, 2)
     sys.argv = ["veltrix", *arguments]
     sys.dont_write_bytecode = True  # only the first run would make these changes
-    countdown = _Countdown(at)
+    countdown = _Countdown(die_at)
     os.fsync, sqlite3.connect = countdown.sync, countdown.connect
     sys.addaudithook(countdown.watch)
     if arguments[0] == "serve":

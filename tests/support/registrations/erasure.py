@@ -11,7 +11,10 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 async def decryptable_data(platform: Platform, event: str) -> str:
     """Return all personal data in the log that can still be decrypted, as text."""
-    commands = [decode_command(record.value) for record in await platform.log.read(0, 0, 10_000, 0)]
+    commands = [
+        decode_command(record.value)
+        for record in await platform.log.read(partition=0, offset=0, max_records=10_000, wait_s=0)
+    ]
     # `box` is the encrypted personal data of a command or of a guest.
     payloads = [item.box for item in commands]
     for item in commands:

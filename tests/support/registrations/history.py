@@ -8,7 +8,7 @@ from veltrix.ports.notification.notices import Notice, Planned
 
 async def record_mail_notices(platform):
     """Record a mail notice for the first addressee of each fact, without the notification service."""
-    facts = await platform.ledger.facts(0, 0, 500)
+    facts = await platform.ledger.facts(partition=0, after_seq=0, limit=500)
     notices = [
         Notice(
             f"ntc_{fact.seq:032x}",

@@ -28,7 +28,7 @@ async def wait_for_event_jobs(platform, event):
 
 async def delete_answers(platform, event):
     """Trigger deletion for an event with one day of retention, and wait until the old keys are destroyed."""
-    await advance_past_event(platform, 2)
+    await advance_past_event(platform, days=2)
     await platform.service.features.answer_deletion.start_due_jobs()
     assert {job["status"] for job in await wait_for_event_jobs(platform, event)} == {"done"}
     await wait_for_relay(platform, event)

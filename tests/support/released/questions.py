@@ -120,19 +120,19 @@ async def listed_examples(platform: RemotePlatform, organizer: str) -> AsyncIter
     for template in await items("/v1/templates"):
         yield Example(organizer, {"kind": template["kind"], "locale": template["locale"]})
     for event in await items("/v1/events?limit=100"):
-        of_event, path = {"event": event["id"]}, f"/v1/events/{event['id']}"
-        yield Example(organizer, of_event, with_documents=event["slug"] in EVENTS_WITH_DOCUMENTS)
-        yield Example("", of_event, with_documents=False)
+        event_params, path = {"event": event["id"]}, f"/v1/events/{event['id']}"
+        yield Example(organizer, event_params, with_documents=event["slug"] in EVENTS_WITH_DOCUMENTS)
+        yield Example("", event_params, with_documents=False)
         if event.get("series"):
-            yield Example(organizer, of_event | {"series": event["series"]})
+            yield Example(organizer, event_params | {"series": event["series"]})
         for part in _first_parts(event):
-            yield Example(organizer, of_event | part)
+            yield Example(organizer, event_params | part)
         for name, part in EVENT_LISTS.items():
             for item in await items(f"{path}/{part}"):
-                yield Example(organizer, of_event | {name: item["id"]})
+                yield Example(organizer, event_params | {name: item["id"]})
         for registration in await items(f"{path}/registrations?limit=500"):
             yield Example(organizer, {"ref": registration["id"]})
             if registration.get("source") == "organizer":
-                yield Example(organizer, of_event | {"sale": registration["id"]}, with_documents=False)
+                yield Example(organizer, event_params | {"sale": registration["id"]}, with_documents=False)
             for invoice in await items(f"/v1/registrations/{registration['id']}/invoices"):
                 yield Example(organizer, {"ref": registration["id"], "invoice": str(invoice["id"])})

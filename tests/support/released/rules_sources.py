@@ -332,32 +332,36 @@ def _varied(envelope: Envelope, random: Random) -> Envelope:
 
 
 def _command_about(registration: str, envelope: Envelope, random: Random) -> commands.Command:
-    person, box, seat = envelope.person or "person-1", dummy_payload(envelope.id), random.randint(1, 3)
-    category_key = getattr(envelope.body, "category", "std")
+    person, payload, ticket_number = (
+        envelope.person or "person-1",
+        dummy_payload(envelope.id),
+        random.randint(1, 3),
+    )
+    type_key = getattr(envelope.body, "category", "std")
     return random.choice(
         [
-            commands.AddTicket(registration, category_key),
+            commands.AddTicket(registration, type_key),
             commands.Approve(registration),
-            commands.Cancel(registration, random.choice([None, seat])),
-            commands.ChangeAnswers(registration, person, box, form_version=1),
+            commands.Cancel(registration, random.choice([None, ticket_number])),
+            commands.ChangeAnswers(registration, person, payload, form_version=1),
             commands.ConfirmHold(registration),
             commands.CorrectPass(registration, random.choice([-1, 1])),
             commands.Decline(registration, person),
             commands.EndTestMode(registration),
             commands.ExpireHold(registration, random.randint(1, 2)),
             commands.ExtendHold(registration, ttl_s=600),
-            commands.IssueInvoice(registration, "INV", "en", box),
-            commands.Move(registration, seat, category_key),
+            commands.IssueInvoice(registration, "INV", "en", payload),
+            commands.Move(registration, ticket_number, type_key),
             commands.OpenPayment(registration, "payment-1"),
             commands.QuestionPayment(registration, "question-1", answered=random.random() < 0.3),
             commands.RecordPayment(registration, person, random.choice([-1_000, 100, 2_500, 20_000])),
             commands.RefundDay(registration, "day-2"),
             commands.ReleaseHold(registration),
-            commands.RemoveAttendee(registration, person, box, seat),
+            commands.RemoveAttendee(registration, person, payload, ticket_number),
             commands.ReturnMoney(registration, percent=random.choice([UNSET, 50])),
             commands.ReturnVisit(registration, "visit-1"),
             commands.SettleAccount(registration),
-            commands.Transfer(registration, "person-2", box, random.choice([None, seat])),
+            commands.Transfer(registration, "person-2", payload, random.choice([None, ticket_number])),
             commands.VerifyEntry(registration, person, person),
             commands.Withdraw(registration),
         ]
@@ -367,10 +371,10 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
 def _with_one_value_changed(value: bytes, random: Random) -> bytes:
     """Return a command's bytes with one number, flag, text or list of its body changed."""
     command = msgspec.json.decode(value)
-    places = list(_places(command["body"]))
-    if not places:
+    locations = list(_places(command["body"]))
+    if not locations:
         return value
-    container, key = random.choice(places)
+    container, key = random.choice(locations)
     match container[key]:
         case bool(flag):
             container[key] = not flag

@@ -143,7 +143,7 @@ async def _fetch_response(client: httpx.AsyncClient, question: Question) -> Any:
         case "application/json" if question.path == "/v1/tasks" and not response.json()["complete"]:
             return await _fetch_response(
                 client, question
-            )  # a release with other kinds of tasks counts them anew
+            )  # retry: the tasks are still being recounted after the upgrade
         case "application/json":
             return response.json()
         case "application/x-ndjson":
@@ -194,38 +194,48 @@ def differences(before: Responses, today: Responses) -> Iterator[Difference]:
 
 
 def _changes(
-    path: str, field: str, about: tuple[str, ...], recorded: Any, current: Any
+    path: str, field: str, item_ids: tuple[str, ...], recorded: Any, current: Any
 ) -> Iterator[Difference]:
     if isinstance(recorded, dict) and isinstance(current, dict):
         for name, value in recorded.items():
             if name in VOLATILE_FIELDS or (path, name) == PROCESS_DEPENDENT_FIELD:
                 continue
-            yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, current.get(name))
+            yield from _changes(path, f"{field}.{name}".lstrip("."), item_ids, value, current.get(name))
     elif isinstance(recorded, list) and isinstance(current, list):
         fields = {name for item in recorded if isinstance(item, dict) for name in item}
         old, new = _by_identity(recorded, fields), _by_identity(current, fields)
         for name in old | new:
-            yield from _changes(path, f"{field}[]", (*about, name), old.get(name), new.get(name))
+            yield from _changes(path, f"{field}[]", (*item_ids, name), old.get(name), new.get(name))
     elif recorded != current:
-        yield Difference(path, field, " ".join(about), recorded, current)
+        yield Difference(path, field, " ".join(item_ids), recorded, current)
 
 
 def _by_identity(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
     """Key items by identifying fields, or else by index. Only the release's `fields` are used."""
-    named, repeats = dict[str, Any](), Counter[str]()
+    by_identity, repeats = dict[str, Any](), Counter[str]()
     for index, item in enumerate(items):
-        known = {name: item[name] for name in fields & item.keys()} if isinstance(item, dict) else {}
-        parts = [known[name] for name in ("id", "registration", "number") if known.get(name)]
-        if "id" not in known and known.keys() >= {"registration", "source", "time"}:  # a payment
-            parts.append(known["time"])
+        recorded_fields = (
+            {name: item[name] for name in fields & item.keys()} if isinstance(item, dict) else {}
+        )
+        parts = [
+            recorded_fields[name] for name in ("id", "registration", "number") if recorded_fields.get(name)
+        ]
+        if "id" not in recorded_fields and recorded_fields.keys() >= {
+            "registration",
+            "source",
+            "time",
+        }:  # a payment
+            parts.append(recorded_fields["time"])
         parts = parts or [
-            known[name] for name in ("time", "kind", "notice", "seat", "name") if known.get(name)
+            recorded_fields[name]
+            for name in ("time", "kind", "notice", "seat", "name")
+            if recorded_fields.get(name)
         ]
         parts = parts or ([item] if isinstance(item, str) else [])
         name = "/".join(map(str, parts)) or str(index)
         repeats[name] += 1
-        named[name if name not in named else f"{name} {repeats[name]}"] = item
-    return named
+        by_identity[name if name not in by_identity else f"{name} {repeats[name]}"] = item
+    return by_identity
 
 
 @dataclass(frozen=True)

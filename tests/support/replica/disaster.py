@@ -75,14 +75,14 @@ class Sale:
             *(self.run_buyer(10**9, pays=False) for _ in range(rushing)),
         )
 
-    async def destroy_and_restore(self, crowd: asyncio.Future[Any]) -> Outcome:
+    async def destroy_and_restore(self, buyers: asyncio.Future[Any]) -> Outcome:
         """Destroy and restore the server.
 
         Every payment must be recorded or reported, and the audit must pass.
         """
         machine = self.machine
         killed_s = await machine.crash_and_wipe()
-        await crowd
+        await buyers
         report = await machine.restore()
         await machine.start()
         async with machine.organizer(self.key) as organizer:

@@ -43,6 +43,6 @@ async def notice_kinds(platform, partitions=1):
     """Return (event id, kind of mail) for each mail that the stored facts (domain events) call for."""
     kinds = []
     for partition in range(partitions):
-        for numbered in await platform.ledger.facts(partition, -1, 1_000):
+        for numbered in await platform.ledger.facts(partition, after_seq=-1, limit=1_000):
             kinds += [(numbered.fact.event, notice.kind.value) for notice in addressees(numbered.fact)]
     return kinds

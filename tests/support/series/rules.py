@@ -18,25 +18,27 @@ def random_start(rng):
 def random_rule(rng, first):
     """Return a random valid recurrence rule without an end."""
 
-    def some(values):
+    def random_subset(values):
         return ",".join(map(str, rng.sample(list(values), rng.choice([1, 1, 2, 3]))))
 
-    weekdays = rng.choice([some(DAYS), some(DAYS), "MO,TU,WE,TH,FR", "SU,SA", ",".join(DAYS)])
+    weekdays = rng.choice(
+        [random_subset(DAYS), random_subset(DAYS), "MO,TU,WE,TH,FR", "SU,SA", ",".join(DAYS)]
+    )
     positions, month_days = (1, 2, 3, 4, 5, -1, -2, -3), (1, 2, 15, 18, 29, 30, 31, -1)
     in_month = rng.choice(
         [
             "",
             f";BYDAY={weekdays}",
-            f";BYDAY={some(f'{position}{day}' for position in positions for day in DAYS[:2])}",
+            f";BYDAY={random_subset(f'{position}{day}' for position in positions for day in DAYS[:2])}",
             f";BYDAY={weekdays};BYSETPOS={rng.choice(positions)}",
-            f";BYMONTHDAY={some(month_days)}",
-            f";BYMONTHDAY={some(month_days)};BYDAY={weekdays}",
+            f";BYMONTHDAY={random_subset(month_days)}",
+            f";BYMONTHDAY={random_subset(month_days)};BYDAY={weekdays}",
             f";BYMONTHDAY={rng.choice(['28,29', '28,29,30'])};BYSETPOS=-1",
         ]
     )
     weekly = f"WEEKLY;BYDAY={weekdays};WKST={rng.choice(DAYS)}"
     daily = rng.choice(["DAILY", f"DAILY;BYDAY={weekdays}", "WEEKLY", "YEARLY"])
-    yearly = f"YEARLY;BYMONTH={some((1, 3, 7, 12))}{in_month}"
+    yearly = f"YEARLY;BYMONTH={random_subset((1, 3, 7, 12))}{in_month}"
     kind = rng.choice([daily, weekly, f"MONTHLY{in_month}", f"MONTHLY{in_month}", yearly])
     rule = f"FREQ={kind}{rng.choice(['', '', ';INTERVAL=1', ';INTERVAL=2', ';INTERVAL=5'])}"
     return rule if parse_rule(rule, datetime.fromisoformat(first), ZONE) else random_rule(rng, first)

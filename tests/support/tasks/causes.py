@@ -2,7 +2,7 @@
 
 Each generator is named after a task kind: it creates the cause, yields, and then resolves the cause. `shop`
 is the in-memory platform of `running_organization`, and `shop.double` its fake Stripe. Tickets cost 25 EUR.
-`payments.send` uploads a bank statement line, and `advance_to_task_review` skips the given minutes.
+`advance_to_task_review` skips the given minutes.
 """
 
 from __future__ import annotations
@@ -139,13 +139,13 @@ async def returned_invitations(shop):
     async def refuse(_mail):
         return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
 
-    host = InvitingOrganizer(shop.platform, shop.event)
-    host.mailbox.send = refuse
-    await host.notification.start()
-    await host.invite(ADA)
-    await host.notification.stop()
+    organizer = InvitingOrganizer(shop.platform, shop.event)
+    organizer.mailbox.send = refuse
+    await organizer.notification.start()
+    await organizer.invite(ADA)
+    await organizer.notification.stop()
     yield
-    await _send(shop, "DELETE", f"{host.base}/invitations/1")
+    await _send(shop, "DELETE", f"{organizer.base}/invitations/1")
 
 
 async def mail_deferred(shop):
@@ -375,7 +375,7 @@ async def missing_slots(shop):
 
 
 async def cancelled_day_tickets(shop):
-    """Cancel a day without its follow-up job, to mimic tickets that rules 12 sold for cancelled days."""
+    """Cancel a day without its follow-up job, to mimic tickets that rules version 12 sold for such days."""
     event = await shop.platform.open_event(**DAY_TICKETS)
     await shop.platform.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
     sold = await shop.platform.register(event, person("Bo") | {"seats": [{"category": "sat"}]})

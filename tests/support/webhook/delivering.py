@@ -69,9 +69,9 @@ class DeliveryHarness:
         now_ms = self.fact_source.clock.now_ms()
         endpoint = Endpoint(name, ORGANIZER, url, created_ms=now_ms, changed_ms=now_ms, **fields)
         await self.notification_settings.put_endpoint(endpoint)
-        sealed = encrypt_secret(SECRET.encode(), KEY, b"n" * NONCE_BYTES, name, f"sgn_{name[3:]}")
+        encrypted_secret = encrypt_secret(SECRET.encode(), KEY, b"n" * NONCE_BYTES, name, f"sgn_{name[3:]}")
         await self.notification_settings.add_secret(
-            SigningSecret(f"sgn_{name[3:]}", name, Scheme.V1, sealed, now_ms)
+            SigningSecret(f"sgn_{name[3:]}", name, Scheme.V1, encrypted_secret, now_ms)
         )
         return endpoint
 

@@ -87,7 +87,7 @@ def drip(status_line: bool) -> Behaviour:
 
 @dataclass
 class Receiver:
-    """Records webhook requests. `forged` counts invalid signatures. Set `made_up_time` for a fake clock."""
+    """Records webhook requests. Set `made_up_time` for a fake clock."""
 
     behaviour: Behaviour = accept
     url: str = ""

@@ -34,10 +34,10 @@ async def fill_fields(tab, prefix, values):
         }}""")
 
 
-async def choose_file(tab, seat, content, expected):
+async def choose_file(tab, index, content, expected):
     await tab.run(f"""{{
-        const [picker, files] = [document.getElementById("s{seat}.q.consent.upload"), new DataTransfer()];
-        files.items.add(new File(["{content}"], "signed {seat}.pdf"));
+        const [picker, files] = [document.getElementById("s{index}.q.consent.upload"), new DataTransfer()];
+        files.items.add(new File(["{content}"], "signed {index}.pdf"));
         picker.files = files.files;
         picker.dispatchEvent(new Event("change", {{bubbles: true}}));
     }}""")

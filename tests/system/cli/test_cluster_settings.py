@@ -57,7 +57,8 @@ def test_invalid_setting_changes_are_explained_and_not_applied(cluster: Run):
     assert cluster("settings", "set", "http.rate_per_address=60001").returncode == 2, "beyond the burst"
     assert cluster("settings", "set", "logging.level=debug", "--version", "7").returncode == 1
     rollback = cluster("settings", "rollback", "17")
-    assert (rollback.returncode, "version 17 is not in the history" in rollback.stderr) == (1, True)
+    assert rollback.returncode == 1
+    assert "version 17 is not in the history" in rollback.stderr
     assert json.loads(cluster("settings", "history", "--json").stdout) == []
     assert cluster("settings", "history").stdout == "No settings were changed yet.\n"
     assert cluster("settings", "get", "http.port").returncode == 2
@@ -68,7 +69,8 @@ def test_the_epoch_only_rises(cluster: Run):
     assert json.loads(cluster("epoch", "raise", "--json").stdout) == {"epoch": 2}
     assert "The epoch is now 7" in cluster("epoch", "raise", "--to", "7").stdout
     refused = cluster("epoch", "raise", "--to", "7")
-    assert (refused.returncode, "can only be raised" in refused.stderr) == (3, True)
+    assert refused.returncode == 3
+    assert "can only be raised" in refused.stderr
     assert cluster("epoch", "show").stdout.startswith("Epoch 7; etcd is at revision ")
 
 

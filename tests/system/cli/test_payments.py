@@ -54,7 +54,8 @@ async def test_an_account_check_fails_until_the_permission_is_given(platform: Se
             await http.put("/v1/payment-account", json=account, headers={"authorization": f"Bearer {key}"})
         command = "payments", "check-account", "--url", platform.url, "--key", key
         code, out = await platform.run(*command)
-        assert (code, "Balance (Read)" in " ".join(out.split())) == (1, True), out
+        assert code == 1, out
+        assert "Balance (Read)" in " ".join(out.split()), out
         double.unreadable_resources = ()
         code, out = await platform.run(*command, "--json")
         assert (code, json.loads(out)["transcript"][0]["request"]) == (0, "GET /v1/account")

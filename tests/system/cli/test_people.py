@@ -31,10 +31,12 @@ async def test_person_is_exported_and_after_confirmation_erased_from_all_events(
     assert code == 1
     assert None not in await contacts()
     code, out = await shared_platform.run("person", "erase", email, "--yes", *connection)
-    assert (code, "in 2 event(s)" in out) == (0, True)
+    assert code == 0
+    assert "in 2 event(s)" in out
     assert await contacts() == [None, None]
     code, out = await shared_platform.run("person", "erase", "nobody@example.org", *connection)
-    assert (code, "There is no data" in out) == (0, True)
+    assert code == 0
+    assert "There is no data" in out
 
 
 async def test_erase_reports_owed_refunds_and_retained_invoices(shared_platform: ServerProcess) -> None:

@@ -25,7 +25,7 @@ DAY_S = 86_400
 
 
 def engine_outage(name: str, gone: set[str] | None = None) -> dict[str, str]:
-    """Return series in which the processes in `gone` (default: all) lose an engine after an hour."""
+    """Return series in which the processes in `affected` (default: all) lose an engine after an hour."""
     return {
         f'veltrix_engine_up{{job="veltrix", service="{service}", instance="{instance}", engine="{name}"}}': (
             step_change(1, 0) if gone is None or instance in gone else flat(1)
@@ -48,12 +48,12 @@ def outage_cases(alert: str, name: str, display_name: str) -> list[Case]:
     ]
 
 
-def broker_outage(*gone: str) -> dict[str, str]:
+def broker_outage(*brokers: str) -> dict[str, str]:
     """Return series in which all processes lose these brokers after an hour."""
     return {
         f'veltrix_kafka_broker_up{{job="veltrix", service="{service}", instance="{instance}", '
         f'client="log", broker="{broker}"}}': step_change(1, 0)
-        for broker in gone
+        for broker in brokers
         for service, instance in PROCESSES
     }
 

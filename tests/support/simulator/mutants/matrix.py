@@ -21,7 +21,7 @@ class MatrixError(Exception):
 
 
 def look_for(name: str, first: int = 0, most: int | None = None) -> Search:
-    """Search for a mutant with up to `most` seeds, by default the mutant's own budget."""
+    """Search for a mutant with up to `max_seeds` seeds, by default the mutant's own budget."""
     count = MUTANTS[name].seeds if most is None else most
     process = subprocess.run(
         [

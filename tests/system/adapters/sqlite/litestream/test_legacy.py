@@ -42,8 +42,8 @@ class FaultyProxy:
         self.port, self.fault = port, None
 
     async def relay(self, reader, writer):
-        far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self.port)
-        await asyncio.gather(self._copy(reader, far_writer), self._copy(far_reader, writer))
+        server_reader, server_writer = await asyncio.open_connection("127.0.0.1", self.port)
+        await asyncio.gather(self._copy(reader, server_writer), self._copy(server_reader, writer))
 
     async def _copy(self, reader, writer):
         sent = 0

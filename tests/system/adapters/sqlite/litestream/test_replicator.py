@@ -106,13 +106,13 @@ async def test_destroyed_key_is_in_no_local_or_replica_file_after_retention(repl
         monkeypatch.setattr(limits, f"REPLICA_{name}_S", 2)
     vault = await SqliteVault.open(tmp_path / "data/vault.db")
     with replicating(replica):
-        (erased, secret), (_, kept) = await vault.reserve(2)
-        await until(lambda: bool(files_with_key(tmp_path / "replica", secret)), "the key in the replica")
-        await vault.destroy([erased])
-        await until(lambda: not files_with_key(tmp_path, secret), "the end of the key")
+        (erased_id, erased_key), (_, kept_key) = await vault.reserve(2)
+        await until(lambda: bool(files_with_key(tmp_path / "replica", erased_key)), "the key in the replica")
+        await vault.destroy([erased_id])
+        await until(lambda: not files_with_key(tmp_path, erased_key), "the end of the key")
     await vault.close()
     download_latest(newest_session(replica), "vault.db", tmp_path)
-    assert kept in (tmp_path / "vault.db").read_bytes()
+    assert kept_key in (tmp_path / "vault.db").read_bytes()
 
 
 async def test_other_data_does_not_replace_a_replica(replica, tmp_path):
@@ -160,9 +160,9 @@ async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(replica, tmp_path
 async def test_restore_ignores_an_incomplete_last_upload(replica, tmp_path):
     with replicating(replica) as replicator:
         await until(lambda: replicator.status.synced_ms > 0, "the replica")
-    following = f"{newest_session(replica).transactions('log.db')[0] + 1:016x}"
+    next_txid = f"{newest_session(replica).transactions('log.db')[0] + 1:016x}"
     (
-        tmp_path / f"replica/generations/{replica.sessions()[-1]}/log.db/ltx/0/{following}-{following}.ltx"
+        tmp_path / f"replica/generations/{replica.sessions()[-1]}/log.db/ltx/0/{next_txid}-{next_txid}.ltx"
     ).touch()
     download_latest(newest_session(replica), "log.db", tmp_path)
     assert read_manifest(tmp_path / "log.db") == read_manifest(tmp_path / "data/log.db")
