@@ -32,7 +32,7 @@ class Fault(StrEnum):
 
 @dataclass
 class ProviderRequest:
-    """A received request. `key` is the idempotency key, `sent` the fields, and `port` the client's port."""
+    """A received request. `sent` holds its query and body fields, and `port` is the client's port."""
 
     method: str
     path: str
@@ -119,9 +119,8 @@ class Refused(Exception):
 class Double:
     """The state and behaviour shared by all fake providers. Subclasses handle requests in `do`.
 
-    With `listening`, the provider serves HTTP on 127.0.0.1. Otherwise tests call `answer` directly. `asked`
-    records the requests, `moved` the balance transactions, and `payouts` the payouts. `listed` is the page
-    size of lists, and `now_s` is the clock.
+    With `listening`, the provider serves HTTP on 127.0.0.1. Otherwise tests call `answer` directly. `now_s`
+    is the clock. `per_second` and `per_endpoint` are rate limits in requests per second; 0 means unlimited.
 
     Each entry of `faults` affects one non-GET request. `on_step` is called "before" and "after" each request
     is processed. Webhooks wait in `notices` until a test calls `notify`, so they can be delayed, duplicated,
@@ -196,9 +195,9 @@ class Double:
 
     def notify(self, *notices):
         """Send the given webhooks, or all pending ones, and return the response statuses."""
-        chosen = notices or tuple(self.notices)
-        self.notices = [notice for notice in self.notices if notice not in chosen]
-        return [_post(*notice) for notice in chosen]
+        webhooks = notices or tuple(self.notices)
+        self.notices = [notice for notice in self.notices if notice not in webhooks]
+        return [_post(*notice) for notice in webhooks]
 
     def finish(self):
         """Process the requests that `Fault.SLOW` delayed."""
@@ -223,7 +222,7 @@ class Double:
     def transactions(self):
         """Return all balance transactions, including payouts, oldest first."""
         payouts = [
-            BalanceTransaction(f"txn_{payout.id[3:]}", "payout", -payout.amount, 0, at_s=payout.at_s)
+            BalanceTransaction(f"txn_{payout.id[3:]}", "payout", -payout.amount, fee=0, at_s=payout.at_s)
             for payout in self.payouts
         ]
         return sorted([*self.moved, *payouts], key=lambda transaction: transaction.id)
@@ -248,7 +247,7 @@ class Double:
         refund = Refund(self.new_id("re_"), amount, metadata, "pending" if self.has_balance else "queued")
         page.refunds.append(refund)
         if self.has_balance:
-            self.record_transaction("refund", -amount, 0, page, refund)
+            self.record_transaction("refund", -amount, fee=0, page=page, refund=refund)
         return refund
 
     def top_up(self):
@@ -256,7 +255,7 @@ class Double:
         with self.lock:
             self.has_balance = True
             for page, refund in self._queued():
-                self.record_transaction("refund", -refund.amount, 0, page, refund)
+                self.record_transaction("refund", -refund.amount, fee=0, page=page, refund=refund)
                 self.settle_refund(refund.id, "succeeded")
 
     def fail_queued_refunds(self):
@@ -273,10 +272,10 @@ class Double:
     def pay_out(self, currency, *, automatic=True):
         """Pay out all transactions that are not yet in a payout, and return the payout."""
         with self.lock:
-            due = [entry for entry in self.moved if not entry.payout]
-            amount = sum(transaction.amount - transaction.fee for transaction in due)
+            unpaid_transactions = [entry for entry in self.moved if not entry.payout]
+            amount = sum(transaction.amount - transaction.fee for transaction in unpaid_transactions)
             payout = Payout(self.new_id("po_"), amount, currency, automatic, int(self.now_s()))
-            for entry in due:
+            for entry in unpaid_transactions:
                 entry.payout = payout.id
             self.payouts.append(payout)
             return payout

@@ -106,10 +106,10 @@ class MollieDouble(Double):
         with self.lock:
             self.pay(self._create_payment(_OTHER_SHOP_PAYMENT | {"metadata": metadata}).id)
 
-    def pay(self, payment, method="creditcard"):
+    def pay(self, payment_id, method="creditcard"):
         """Pay on the checkout page. Return False if the payment is no longer open."""
         with self.lock:
-            page = self._get_payment(payment)
+            page = self._get_payment(payment_id)
             if page.state != "open":
                 return False
             page.state, page.method = "paid", method
@@ -117,47 +117,52 @@ class MollieDouble(Double):
                 self.record_transaction(
                     "charge",
                     _value(page),
-                    Decimal("0.01") if "." in page.sent["amount"]["value"] else 1,
+                    Decimal("0.01") if "." in page.sent["amount"]["value"] else 1,  # a fee of one minor unit
                     page,
                 )
             self._send_webhook(page)
             return True
 
-    def dispute(self, payment):
+    def dispute(self, payment_id):
         """Simulate a chargeback by the payer's bank."""
         with self.lock:
-            self.payments[payment].disputed, self.payments[payment].dispute_status = True, "lost"
-            self.record_transaction("dispute", -_value(self.payments[payment]), 0, self.payments[payment])
-            self._send_webhook(self.payments[payment])
+            self.payments[payment_id].disputed, self.payments[payment_id].dispute_status = True, "lost"
+            self.record_transaction(
+                "dispute", -_value(self.payments[payment_id]), fee=0, page=self.payments[payment_id]
+            )
+            self._send_webhook(self.payments[payment_id])
 
-    def win_dispute(self, payment):
+    def win_dispute(self, payment_id):
         """Simulate the reversal of a chargeback."""
         with self.lock:
-            page = self.payments[payment]
+            page = self.payments[payment_id]
             page.disputed, page.dispute_status = False, "won"
-            self.record_transaction("dispute_reversal", _value(page), 0, page)
+            self.record_transaction("dispute_reversal", _value(page), fee=0, page=page)
             self._send_webhook(page)
 
     def units(self, amount_minor):
+        """Convert cents to Mollie's representation, a decimal amount."""
         return Decimal(amount_minor).scaleb(-2)
 
-    def refund_in_dashboard(self, payment, amount_minor):
+    def refund_in_dashboard(self, payment_id, amount_minor):
         """Simulate a refund in Mollie's dashboard, where metadata can be any text."""
         with self.lock:
-            page = self.payments[payment]
+            page = self.payments[payment_id]
             value = Decimal(amount_minor).scaleb(-DIGITS[page.sent["amount"]["currency"]])
             self._refund(page, {"amount": {"value": value}, "metadata": "goodwill"})
             if self.has_balance:  # Mollie reports a refund only once it is processed
                 self._send_webhook(page)
 
-    def settle_refund(self, refund, state):
+    def settle_refund(self, refund_id, state):
         """Set the final state of a refund, as Mollie does days later."""
         with self.lock:
             for page in self.payments.values():
                 for candidate in page.refunds:
-                    if candidate.id == refund:
+                    if candidate.id == refund_id:
                         if state in ("failed", "canceled") and candidate.state != "queued":
-                            self.record_transaction("refund_failure", candidate.amount, 0, page, candidate)
+                            self.record_transaction(
+                                "refund_failure", candidate.amount, fee=0, page=page, refund=candidate
+                            )
                         candidate.state = "refunded" if state == "succeeded" else state
                         if state != "canceled":
                             self._send_webhook(page)
@@ -175,11 +180,11 @@ class MollieDouble(Double):
         if request.path_segments[0] == "balances":
             return self._primary_balance(request)
         if request.path_segments[0] == "settlements":
-            needed = {
+            required_permissions = {
                 "settlements.read",
                 *(SETTLEMENT_PERMISSIONS[part] for part in request.path_segments[2:]),
             }
-            if not needed <= self.token_permissions:
+            if not required_permissions <= self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
         return self._route(request)
 
@@ -277,22 +282,22 @@ class MollieDouble(Double):
         refund.state = "canceled"
         return {}
 
-    def _create_payment(self, sent):
-        amount = sent["amount"]
+    def _create_payment(self, fields):
+        amount = fields["amount"]
         if len(amount["value"].partition(".")[2]) != DIGITS.get(amount["currency"]):
             raise Refused(422, {"field": "amount"})
-        if any(amount["currency"] not in self.activated.get(name, ()) for name in sent.get("method", ())):
+        if any(amount["currency"] not in self.activated.get(name, ()) for name in fields.get("method", ())):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "method"})
-        if "webhookUrl" in sent and _PRIVATE_HOST.fullmatch(urlsplit(sent["webhookUrl"]).hostname):
+        if "webhookUrl" in fields and _PRIVATE_HOST.fullmatch(urlsplit(fields["webhookUrl"]).hostname):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "webhookUrl"})
-        payment = Payment(self.new_id("tr_"), sent)
+        payment = Payment(self.new_id("tr_"), fields)
         self.payments[payment.id], self._created_s[payment.id] = payment, self.now_s()
         return payment
 
-    def _get_payment(self, payment):
-        if payment not in self.payments:
+    def _get_payment(self, payment_id):
+        if payment_id not in self.payments:
             raise Refused(404, {"title": "Not Found"})
-        page = self.payments[payment]
+        page = self.payments[payment_id]
         open_s = 60 * max(OPEN_MINUTES.get(method, 15) for method in self.methods(page))
         if page.state == "open" and self._age_s(page) >= open_s:
             page.state = "expired"
@@ -316,20 +321,24 @@ class MollieDouble(Double):
             self.duplicate_refunds += 1
             raise Refused(409, {"title": "Conflict", "detail": "A duplicate refund has been detected"})
 
-    def _refund(self, page, sent):
-        amount = Decimal(sent["amount"]["value"])
+    def _refund(self, page, fields):
+        amount = Decimal(fields["amount"]["value"])
         if page.state != "paid" or page.refunded + amount > Decimal(page.sent["amount"]["value"]):
             raise Refused(422, {"field": "amount"})
-        refund = self.add_refund(page, amount, sent["metadata"])
+        refund = self.add_refund(page, amount, fields["metadata"])
         self._created_s[refund.id] = self.now_s()
         return refund
 
     def _list_response(self, name, items, request, serialize):
         """Return one page of a list, with a link to the next page."""
-        page, remaining = self.paginate(items, request.sent.get("from"), after=False)
-        following = self._link(f"{request.path}?from={remaining[0].id}&limit=250") if remaining else None
-        links = self._links("self", "documentation") | {"previous": None, "next": following}
-        return {"count": len(page), "_embedded": {name: [serialize(item) for item in page]}, "_links": links}
+        page_items, remaining = self.paginate(items, request.sent.get("from"), after=False)
+        next_link = self._link(f"{request.path}?from={remaining[0].id}&limit=250") if remaining else None
+        links = self._links("self", "documentation") | {"previous": None, "next": next_link}
+        return {
+            "count": len(page_items),
+            "_embedded": {name: [serialize(item) for item in page_items]},
+            "_links": links,
+        }
 
     def _link(self, path):
         return {"href": self.url + path, "type": "application/hal+json"}

@@ -1,7 +1,7 @@
 """A test double of Stripe's HTTP API: Checkout sessions, refunds, disputes and payouts.
 
-A `page` is the double's record of one payment and its hosted checkout page. Serializers with `whole=True`
-include nested objects instead of their ids, as Stripe's `expand[]` does.
+A `page` is the double's record of one payment and its hosted checkout page, and `sent` holds a request's
+fields. Serializers with `expand=True` include nested objects instead of their ids.
 """
 
 import hashlib
@@ -84,7 +84,7 @@ class StripeDouble(Double):
             if page.state != "open":
                 return False
             page.state = "complete"
-            self.record_transaction("charge", _amount(page), _amount(page) // 50, page)
+            self.record_transaction("charge", _amount(page), fee=_amount(page) // 50, page=page)
             self._send_webhook("checkout.session.completed", self._session(page))
             return True
 
@@ -110,6 +110,7 @@ class StripeDouble(Double):
             )
 
     def units(self, amount_minor):
+        """Convert cents to Stripe's representation, which is the same."""
         return amount_minor
 
     def lose_dispute(self, session):
@@ -125,7 +126,7 @@ class StripeDouble(Double):
         with self.lock:
             self.payments[session].dispute_status = "won"
             self.record_transaction(
-                "dispute_reversal", _amount(self.payments[session]), 0, self.payments[session]
+                "dispute_reversal", _amount(self.payments[session]), fee=0, page=self.payments[session]
             )
             self._send_webhook(
                 "charge.dispute.closed", {"object": "dispute", "payment_intent": f"pi_{session}"}
@@ -227,8 +228,10 @@ class StripeDouble(Double):
             case "GET", "payment_intents" | "charges":
                 return {"data": []}
             case "GET", "payouts":
-                page, remaining = self.paginate(self.payouts, request.sent.get("starting_after"), after=True)
-                return {"data": [_payout(item) for item in page], "has_more": bool(remaining)}
+                page_items, remaining = self.paginate(
+                    self.payouts, request.sent.get("starting_after"), after=True
+                )
+                return {"data": [_payout(item) for item in page_items], "has_more": bool(remaining)}
             case "GET", "payouts", payout if payout in {known.id for known in self.payouts}:
                 return next(_payout(item) for item in self.payouts if item.id == payout)
             case "GET", "balance":
@@ -242,9 +245,11 @@ class StripeDouble(Double):
                     for item in self.transactions()
                     if item.at_s >= int(request.sent.get("created[gte]", 0))
                 ]
-                page, remaining = self.paginate(transactions, request.sent.get("starting_after"), after=True)
+                page_items, remaining = self.paginate(
+                    transactions, request.sent.get("starting_after"), after=True
+                )
                 return {
-                    "data": [self._expanded_transaction(item, self.currency) for item in page],
+                    "data": [self._expanded_transaction(item, self.currency) for item in page_items],
                     "has_more": bool(remaining),
                 }
             case "GET", "balance_transactions":
@@ -252,9 +257,11 @@ class StripeDouble(Double):
                 if not payout.automatic:
                     raise Refused(400, {"error": {"message": "Only automatic payouts can be filtered on."}})
                 transactions = [item for item in self.moved if item.payout == payout.id]
-                page, remaining = self.paginate(transactions, request.sent.get("starting_after"), after=True)
+                page_items, remaining = self.paginate(
+                    transactions, request.sent.get("starting_after"), after=True
+                )
                 return {
-                    "data": [self._expanded_transaction(item, payout.currency) for item in page],
+                    "data": [self._expanded_transaction(item, payout.currency) for item in page_items],
                     "has_more": bool(remaining),
                 }
             case "GET", "disputes":
@@ -268,17 +275,17 @@ class StripeDouble(Double):
     def _create_session(self, sent):
         """Create a session, after validating its parameters as Stripe does."""
         amount = int(sent["line_items[0][price_data][unit_amount]"])
-        currency, left_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
+        currency, lifetime_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
         methods = [name for field, name in sent.items() if field.startswith("payment_method_types")]
-        wrong = {
+        invalid_params = {
             "payment_method_types": any(currency not in self.activated.get(name, ()) for name in methods),
             "currency": currency not in DIGITS,
             "unit_amount": amount % STEPS.get(currency, 1),
-            "expires_at": not 30 * MINUTE_S <= left_s <= 24 * 60 * MINUTE_S,
+            "expires_at": not 30 * MINUTE_S <= lifetime_s <= 24 * 60 * MINUTE_S,
             "locale": sent["locale"] not in LOCALES,
             "customer_email": not re.fullmatch(r"[!-~]+@[!-~]+", sent.get("customer_email", "a@b")),
         }
-        if param := next((name for name, is_wrong in wrong.items() if is_wrong), None):
+        if param := next((name for name, is_wrong in invalid_params.items() if is_wrong), None):
             raise Refused(400, {"error": {"param": param}})
         payment = Payment(self.new_id(f"cs_{self.mode}_"), sent)
         self.payments[payment.id] = payment

@@ -165,19 +165,21 @@ class Browser:
     """One tab, with cookies and storage of its own. Its methods wait for the browser in a thread, so that the
     test's loop can serve the pages."""
 
-    def __init__(self, running: BrowserProcess) -> None:
-        self._running = running
+    def __init__(self, process: BrowserProcess) -> None:
+        self._running = process
         self._session = ""
         self._workers: dict[str, str] = {}
         """The DevTools sessions of service workers, whose network is emulated separately."""
         self._events: list[dict[str, Any]] = []
         self.errors: list[str] = []
         """The pages' console errors and uncaught exceptions."""
-        self._profile = self._call("Target.createBrowserContext", {}, None)
-        target = self._call("Target.createTarget", {"url": "about:blank"} | self._profile, None)["targetId"]
-        self._session = self._call("Target.attachToTarget", {"targetId": target, "flatten": True}, None)[
-            "sessionId"
+        self._profile = self._call("Target.createBrowserContext", {}, session=None)
+        target = self._call("Target.createTarget", {"url": "about:blank"} | self._profile, session=None)[
+            "targetId"
         ]
+        self._session = self._call(
+            "Target.attachToTarget", {"targetId": target, "flatten": True}, session=None
+        )["sessionId"]
         for domain in ("Page", "Runtime", "Log", "Network"):
             self._call(f"{domain}.enable", {})
         self._call("Emulation.setFocusEmulationEnabled", {"enabled": True})
@@ -218,19 +220,21 @@ class Browser:
             self._call, "WebAuthn.addVirtualAuthenticator", {"options": kind | capabilities}
         )
 
-    async def offline(self, away: bool) -> None:
+    async def offline(self, is_offline: bool) -> None:
         """Disconnect or reconnect the network of the page and its service workers."""
-        conditions = {"offline": away, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
+        conditions = {"offline": is_offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
 
         def run() -> None:
             tab_session, context = self._session, self._profile["browserContextId"]
             self._call("Network.emulateNetworkConditions", conditions)
-            for target in self._call("Target.getTargets", {}, None)["targetInfos"]:
+            for target in self._call("Target.getTargets", {}, session=None)["targetInfos"]:
                 if target["type"] != "service_worker" or target.get("browserContextId") != context:
                     continue
                 target_id, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
                 if target_id not in self._workers:
-                    self._workers[target_id] = self._call("Target.attachToTarget", worker, None)["sessionId"]
+                    self._workers[target_id] = self._call("Target.attachToTarget", worker, session=None)[
+                        "sessionId"
+                    ]
                 self._session = self._workers[target_id]
                 self._call("Network.enable", {})
                 self._call("Network.emulateNetworkConditions", conditions)
@@ -317,12 +321,12 @@ class Browser:
     async def press(self, key: str, *, leaves: bool = False) -> None:
         """Press one of `KEYS`, and wait for the next page if it leads to one."""
         code, text = KEYS[key]
-        sent = {"key": key, "code": key.replace(" ", "Space"), "windowsVirtualKeyCode": code}
+        key_event = {"key": key, "code": key.replace(" ", "Space"), "windowsVirtualKeyCode": code}
 
         def run() -> None:
             self._events.clear()
-            self._call("Input.dispatchKeyEvent", sent | {"type": "keyDown", "text": text})
-            self._call("Input.dispatchKeyEvent", sent | {"type": "keyUp"})
+            self._call("Input.dispatchKeyEvent", key_event | {"type": "keyDown", "text": text})
+            self._call("Input.dispatchKeyEvent", key_event | {"type": "keyUp"})
             if leaves:
                 self._wait("Page.loadEventFired")
 
@@ -331,15 +335,15 @@ class Browser:
     async def deny(self, permission: str) -> None:
         """Refuse pages a permission, as people do when the browser asks."""
         refused = {"permission": {"name": permission}, "setting": "denied"}
-        await asyncio.to_thread(self._call, "Browser.setPermission", refused | self._profile, None)
+        await asyncio.to_thread(self._call, "Browser.setPermission", refused | self._profile, session=None)
 
     def close(self) -> None:
         """Close the tab and its browser context.
 
         Chromium does not always confirm this, so the wait is limited.
         """
-        number = self._running.send({"method": "Target.disposeBrowserContext", "params": self._profile})
-        while self._running.has_message(_CLOSE_TIMEOUT_S) and self._running.receive().get("id") != number:
+        message_id = self._running.send({"method": "Target.disposeBrowserContext", "params": self._profile})
+        while self._running.has_message(_CLOSE_TIMEOUT_S) and self._running.receive().get("id") != message_id:
             pass
 
     async def type(self, text: str) -> None:
@@ -390,13 +394,16 @@ class Browser:
         return response["result"].get("value")
 
     def _call(self, method: str, params: dict[str, Any], session: str | None = "") -> dict[str, Any]:
+        """Send a DevTools command to this tab, or to the browser itself if `session` is None, and return
+        its result.
+        """
         message = {"method": method, "params": params}
         if session is not None:
             message["sessionId"] = self._session
-        number = self._running.send(message)
+        message_id = self._running.send(message)
         while True:
             response = self._next()
-            if response.get("id") == number:
+            if response.get("id") == message_id:
                 if "navigated" in response.get("error", {}).get("message", ""):
                     raise Interrupted
                 assert "error" not in response, (method, response["error"])

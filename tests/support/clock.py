@@ -72,7 +72,7 @@ class WallClock:
 
     def resume(self) -> None:
         self._is_frozen = False
-        self.advance(1)
+        self.advance(1)  # moving the clock makes it tick again
 
     def monotonic_s(self) -> float:
         return self._monotonic_base_s + (0 if self.is_virtual else real_monotonic())
@@ -91,7 +91,7 @@ class WallClock:
         if self.is_virtual:
             self._monotonic_base_s -= real_monotonic()
             self.is_virtual = False
-            self.advance(0)
+            self.advance(0)  # moving the clock makes it tick again, unless it is frozen
 
     @contextmanager
     def for_test(self, *, fixed_date: bool, virtual: bool) -> Iterator[None]:

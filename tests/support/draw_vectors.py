@@ -156,12 +156,12 @@ CASES |= {
     "2: stale relay": _case_2(latest_round=900),
     "2: slow clock ignored": _case_2("round", latest_round=990),
     "2: no relay asked": _case_2("round", **_NO_RELAY),
-    "2: given up without a relay": _case_2("", "given_up", **_NO_RELAY, **_GIVEN_UP, **_NO_ENTRIES),
+    "2: given up without a relay": _case_2(weakness="given_up", **_NO_RELAY, **_GIVEN_UP, **_NO_ENTRIES),
     "2: round before the list": _case_2("round", round_fixed_at="2023-08-23T15:58:51.249Z"),
-    "2: round chosen late": _case_2("", "late", closes_at="2023-08-23T15:58:22.000Z"),
+    "2: round chosen late": _case_2(weakness="late", closes_at="2023-08-23T15:58:22.000Z"),
     "2: never published": _case_2("round", published_at=None),
     "2: published just in time": _case_2(published_at="2023-08-23T15:59:23.999Z"),
-    "2: published late": _case_2("", "published_late", published_at="2023-08-23T15:59:24.000Z"),
+    "2: published late": _case_2(weakness="published_late", published_at="2023-08-23T15:59:24.000Z"),
 }
 
 _FIELDS_3, _RESULTS_3 = re.findall(r"```\w+\n(.*?)```", _TEXT_3, re.DOTALL)
@@ -174,7 +174,7 @@ def _case_3(failure: str = "", weakness: str = "", **changes: object) -> Case:
 
 
 CASES |= {
-    "3: valid": _case_3("", "winner_withdrawn"),
+    "3: valid": _case_3(weakness="winner_withdrawn"),
     "3: no withdrawal": _case_3(**_tampered_results("withdrawn_by_entrant", "won", _RESULTS_3)),
     "3: a loser wins": _case_3("winners", **_tampered_results("waitlisted", "won", _RESULTS_3)),
     "3: a skipped entry uses no seats": _case_3(

@@ -68,11 +68,11 @@ class InvitingOrganizer(MessageHarness):
 
     async def wait_for_delivery(self) -> None:
         async def is_idle() -> bool:
-            actions = (await self.platform.notification_settings.counts())["orders"]
+            actions = (await self.platform.notification_settings.counts())["orders"]  # admin actions
             if (await self.platform.notices.progress()).seq < actions:
                 return False
             return not await self.platform.notices.search(
-                NoticeFilter(statuses=OPEN, kind="event_invitation"), None, 1
+                NoticeFilter(statuses=OPEN, kind="event_invitation"), before=None, limit=1
             )
 
         await self.until(is_idle)
@@ -105,10 +105,10 @@ class InvitingOrganizer(MessageHarness):
 async def inviting_organizer(settings: Any = None, *, sending: bool = True, **changes: Any):
     """Yield an organizer with a free three-seat event and a notification service, in simulated time."""
     async with simulated_platform(settings=settings or fast_settings()) as platform:
-        host = InvitingOrganizer(platform, await platform.open_event(**{"categories": [FREE]} | changes))
+        organizer = InvitingOrganizer(platform, await platform.open_event(**{"categories": [FREE]} | changes))
         if sending:
-            await host.notification.start()
+            await organizer.notification.start()
         try:
-            yield host
+            yield organizer
         finally:
-            await host.notification.stop()
+            await organizer.notification.stop()

@@ -81,7 +81,7 @@ async def all_rows(journal, organizer=ORGANIZER):
 
 async def audit_problems(queries, store=None, partitions=1):
     audit = JournalAudit(queries, partitions, store or MemoryJournal(), MemoryDocuments(), no_rebookings())
-    return (await audit.run(0, lambda done, total: None)).problems
+    return (await audit.run(now_ms=0, progress=lambda done, total: None)).problems
 
 
 async def platform_journal_problems(platform):

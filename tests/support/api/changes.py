@@ -67,7 +67,7 @@ async def assert_complete(platform, reader, disputes):
     """Assert that the reader received every public fact once and in order, and each dispute once."""
     changes = await reader.catch_up(platform.organizer)
     for partition in range(platform.log.identity.partitions):
-        facts = await platform.ledger.facts(partition, 0, 10_000)
+        facts = await platform.ledger.facts(partition, after_seq=0, limit=10_000)
         expected = [
             (f"{partition}-{numbered.seq}", getattr(numbered.fact.registration, "id", numbered.fact.event))
             for numbered in facts

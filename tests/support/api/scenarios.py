@@ -62,14 +62,14 @@ async def events(walk):
 
 async def event_parts(walk):
     walk.params["event"] = (await walk.platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
-    for name, parameter, identity, other in [
+    for name, parameter, id_field, other_body in [
         ("Category", "category", "key", {"key": "child"}),
         ("AccessCode", "code", "id", {"code": "PRESS-2031"}),
         ("Question", "question", "key", {"key": "age", "label": "Age"}),
     ]:
-        walk.params[parameter] = (await walk(f"add{name}", other=other))[identity]
+        walk.params[parameter] = (await walk(f"add{name}", other=other_body))[id_field]
         await walk.read(f"get{name}")
-        await walk(f"change{name}", other=other)
+        await walk(f"change{name}", other=other_body)
         await walk(f"remove{name}")
 
 
@@ -154,17 +154,17 @@ async def holders(walk):
     walk.params["event"] = await walk.platform.open_event(**TERMS)
     link = (await walk.register("Ed", seats=2, payment="at_door"))["link"]
     await walk("askForAddress", {"email": "edward@example.org"}, public=True, ref=link)
-    proof = link_in(mails(walk.platform)[-1][1]).removeprefix("/a/")
-    link = (await walk("confirmAddress", public=True, proof=proof))["link"]
+    mail_token = link_in(mails(walk.platform)[-1][1]).removeprefix("/a/")
+    link = (await walk("confirmAddress", public=True, proof=mail_token))["link"]
     offer = await walk("offerTicket", {"seat": 2}, public=True, ref=link)
     await walk.read("getOffer", offer=offer["offer"])
     await walk("acceptOffer", CY, BO, public=True, offer=offer["offer"])
     await walk.platform.service.base.combined_mails.send(
         "acme", walk.params["event"], Person("Cy", "cy@example.org")
     )
-    (proof,) = ticket_link_tokens(walk.platform)
-    await walk.read("getMailboxTickets", proof=proof)
-    await walk("liftMailLimit", public=True, proof=proof)
+    (mail_token,) = ticket_link_tokens(walk.platform)
+    await walk.read("getMailboxTickets", proof=mail_token)
+    await walk("liftMailLimit", public=True, proof=mail_token)
     for name in "sendTickets", "sendMyTickets":
         await walk(name, {"email": "cy@example.org"}, public=True)
 
@@ -264,17 +264,17 @@ async def bounces(walk):
         id=NOTICE, organizer="acme", event=event, partition=0, seq=1, kind=kind, registration=stored.id,
         recipient=stored.person, channel="email", key_id=key_id, created_ms=1,
     )  # fmt: skip
-    await walk.platform.notices.record(0, 0, 1, Planned(notices=[notice]))
+    await walk.platform.notices.record(0, after_seq=0, upto_seq=1, planned=Planned(notices=[notice]))
     assert (await walk("reportBounce", dsn(recipient_status())))["suppressed"]
     await walk.read("listBounces", "listNotices", "getNotice", notice=NOTICE)
 
 
 async def series(walk):
     times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-    first = await walk.platform.open_event(
+    first_event = await walk.platform.open_event(
         **times, **AMPLE_CAPACITY, payment={"at_door": True}, returning=True
     )
-    created = await walk("createSeries", {"event": first, "rule": "FREQ=WEEKLY;COUNT=4"})
+    created = await walk("createSeries", {"event": first_event, "rule": "FREQ=WEEKLY;COUNT=4"})
     await walk("changeSeries", {"changeable_until": 24}, series=created["id"])
     event_ids = [occurrence["event"] for occurrence in await dates(walk.platform, created["id"])]
     link = (await walk("bookDates", booking(event_ids[:2]), public=True))["dates"][0]["link"]
@@ -284,10 +284,10 @@ async def series(walk):
     await walk.read("listDatesTogether", "listSeries", "getSeries", "listSeriesDates", "getSeriesMoney")
     await walk.read("exportSeries")
     await walk.read("getPublicSeries", "listPublicSeriesDates", organizer="acme")
-    await walk.read("previewLaterDates", query={"event": first})
+    await walk.read("previewLaterDates", query={"event": first_event})
     await walk("cancelDatesTogether")
     await walk("returnDatesMoney")
-    walk.params["event"] = first
+    walk.params["event"] = first_event
     link = (await walk.register("Bo"))["link"]
     await walk.read("listOtherDates")
     await walk("takeOtherDate", {"event": event_ids[1]}, public=True, ref=link)
@@ -303,17 +303,17 @@ async def series(walk):
 async def bank_statements(walk):
     walk.params["event"] = await walk.platform.open_event(**AMPLE_CAPACITY, **TERMS)
     columns = {"columns": {"A": "day", "B": "amount", "E": "text"}}
-    for day, (send, upload, record_upload, question_name) in [
+    for day, (import_operation, upload_operation, record_upload, operation_suffix) in [
         (1, ("importPayments", "uploadPayments", "recordUploadedPayments", "QuestionedPayment")),
         (2, ("importBankStatement", "uploadBankStatement", "importUploadedBankStatement", "PaymentQuestion")),
     ]:
-        dismiss, reopen, record = (action + question_name for action in ("dismiss", "reopen", "record"))
+        dismiss, reopen, record = (action + operation_suffix for action in ("dismiss", "reopen", "record"))
         created = (await walk.register(f"Ada{day}", payment="transfer"))["registration"]
         row = f"2031-01-0{day},25.00,Ada,{IBAN},{created['payment']['reference']}"
-        walk.params["upload"] = (await walk(upload, statement(row)))["id"]
+        walk.params["upload"] = (await walk(upload_operation, statement(row)))["id"]
         await walk.read("getUploadedPayments" if day == 1 else "getUploadedBankStatement")
         await walk(record_upload, columns)
-        await walk(send, statement(row.replace("-01-", "-02-").replace("25.00", "7.00")))
+        await walk(import_operation, statement(row.replace("-01-", "-02-").replace("25.00", "7.00")))
         (question,) = await StatementImporter(walk.platform).questions()
         await walk.read("listPaymentQuestions", "listAllPaymentQuestions")
         await walk(dismiss, payment=question["id"])

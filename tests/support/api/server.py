@@ -55,16 +55,16 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
         seats_per_registration=50,
     )
     responses = [await platform.register(event, person(f"P{number}", 2)) for number in range(8)]
-    people = [response.json() for response in responses]
-    for body in people[:2]:
+    registration_bodies = [response.json() for response in responses]
+    for body in registration_bodies[:2]:
         await platform.public.post(f"/v1/registrations/{body['link']}/confirm")
-    late = await platform.register(event, person("Late"), prefer="respond-async")
+    async_response = await platform.register(event, person("Late"), prefer="respond-async")
     created = await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
     endpoint = created.json()["endpoint"]
     endpoint_id = endpoint["id"]
-    name, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), platform.clock.now_ms()
+    webhook_notice_id, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), platform.clock.now_ms()
     notice = Notice(
-        name,
+        webhook_notice_id,
         "acme",
         event,
         partition=0,
@@ -76,15 +76,17 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
         key_id="",
         created_ms=now_ms,
     )
-    await platform.notices.record(0, 0, 1, Planned([notice]))
-    refused = await platform.register(event, person("Many", 50) | {"form_version": 9}, prefer="respond-async")
+    await platform.notices.record(0, after_seq=0, upto_seq=1, planned=Planned([notice]))
+    refused_response = await platform.register(
+        event, person("Many", 50) | {"form_version": 9}, prefer="respond-async"
+    )
     return Server(
         url,
         platform.key,
         event,
-        [body["link"] for body in people],
-        [body["registration"]["id"] for body in people],
-        [response.headers["location"].rpartition("/")[2] for response in (late, refused)],
+        [body["link"] for body in registration_bodies],
+        [body["registration"]["id"] for body in registration_bodies],
+        [response.headers["location"].rpartition("/")[2] for response in (async_response, refused_response)],
         endpoint["id"],
         endpoint["secrets"][0]["id"],
         notice.id,

@@ -33,8 +33,9 @@ class Moment(StrEnum):
 class Killer:
     """A supervisor that kills processes at random moments.
 
-    `gaps` is the minimum and maximum number of moments between kills. `kills_max` limits kills that leave a
-    lease behind, which cost half a minute each. `errors` collects logged errors and unexpected exits.
+    `gaps` is the minimum and maximum number of moments between kills. `kills_max` limits the kills at moments
+    when the process holds a lease, because the test then waits half a minute for the lease to expire.
+    `errors` collects logged errors and unexpected exits.
     """
 
     def __init__(

@@ -33,7 +33,7 @@ class Process:
     """A service process.
 
     `changes` overrides environment variables, `errors` collects logged errors, `tail` holds the latest
-    output, and `watch` is the base URL of the health endpoints.
+    output, and `base_url` serves the health endpoints.
     """
 
     def __init__(

@@ -125,8 +125,8 @@ Port = TypeVar("Port", bound=Closable)
 class Entry(Generic[Port]):
     """A description of how to open an adapter in a directory.
 
-    `lasting` means that its state survives closing. `own_clock` means that append times come from its server,
-    not from the test's clock.
+    `persistent` means that its state survives closing. `own_clock` means that append times come from its
+    server, not from the test's clock.
 
     `engine` names a fixture of `shared_engines`, which is requested lazily and passed to `open`. All tests
     share that server, so the adapter derives the names of its resources from the directory.
@@ -183,7 +183,7 @@ async def open_subject(
 
 
 def params(registry: dict[str, Entry[Any]], *, lasting: bool = False) -> list[Any]:
-    """Return the entries as fixture parameters. `lasting` selects only persistent adapters."""
+    """Return the registry's adapters as fixture parameters."""
     return [pytest.param(entry, id=name) for name, entry in registry.items() if entry.lasting or not lasting]
 
 

@@ -81,14 +81,17 @@ class CommandGateway:
         """Wrap a command in an envelope with a new command id."""
         self.asked += 1
         identity = command_id([str(self.partition), self.owner, str(self.asked)])
-        return Envelope(identity, ORGANIZER, event, body, actor, self.now_ms, "f", **overrides)
+        return Envelope(identity, ORGANIZER, event, body, actor, self.now_ms, fingerprint="f", **overrides)
 
     def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
         """Return a `Register` command, for a new person unless one is named."""
         # `OpenEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(OpenEvent(), event)
         body = Register(
-            person or f"person-{self.asked}", dummy_payload(envelope.id), categories or ("std",), 1
+            person or f"person-{self.asked}",
+            dummy_payload(envelope.id),
+            categories or ("std",),
+            form_version=1,
         )
         return replace(envelope, body=body)
 
@@ -110,7 +113,7 @@ class CommandGateway:
 
 
 async def gateway(ledger: WholeLedger, partition: int = 0, **overrides: Any) -> CommandGateway:
-    """Return a `CommandGateway` that has taken over its partition."""
+    """Return a `PartitionOwner` that has taken over its partition."""
     owner = CommandGateway(ledger, partition, **overrides)
     await owner.take_over()
     return owner
@@ -121,12 +124,12 @@ async def rows(ledger: WholeLedger, *tables: str) -> list[tuple[str, tuple[objec
     return [row async for row in ledger.rows() if not tables or row[0] in tables]
 
 
-def build_changes(gateway: CommandGateway, *decisions: Decision, **overrides: Any) -> Changes:
+def build_changes(owner: CommandGateway, *decisions: Decision, **overrides: Any) -> Changes:
     """Build changes without applying the rules, to simulate a bug in processing."""
-    state = gateway.state
+    state = owner.state
     return Changes(
-        partition=gateway.partition,
-        term=gateway.term,
+        partition=owner.partition,
+        term=owner.term,
         old_offset=state.next_offset,
         new_offset=state.next_offset + len(decisions),
         log_time_ms=state.log_time_ms,

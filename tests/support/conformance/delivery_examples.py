@@ -23,14 +23,41 @@ AMPLE_LIMITS = ConcurrencyLimits(ConcurrencyLimit(100))
 
 def mail(seq: int, created_ms: int = 100, expires_ms: int | None = None) -> Notice:
     """Return a mail notice for fact `seq`. Each fact is about a different registration."""
-    fields = (notice_id(0, seq, "anna", "email"), "org", "evt", 0, seq, "confirmed", f"reg_{seq}", "anna")
-    return Notice(*fields, "email", "key", created_ms, "", expires_ms)
+    return Notice(
+        notice_id(0, seq, "anna", "email"),
+        "org",
+        "evt",
+        partition=0,
+        seq=seq,
+        kind="confirmed",
+        registration=f"reg_{seq}",
+        recipient="anna",
+        channel="email",
+        key_id="key",
+        created_ms=created_ms,
+        trace="",
+        expires_ms=expires_ms,
+    )
 
 
 def hook(seq: int, endpoint: str = "ep_1", event: str = "evt", *, ordered: bool = False) -> Notice:
     """Return a webhook notice for fact `seq`."""
-    fields = (notice_id(0, seq, endpoint, "webhook"), "org", event, 0, seq, "registration.confirmed")
-    return Notice(*fields, "reg_anna", endpoint, "webhook", "", 100 + seq, "", None, ordered)
+    return Notice(
+        notice_id(0, seq, endpoint, "webhook"),
+        "org",
+        event,
+        partition=0,
+        seq=seq,
+        kind="registration.confirmed",
+        registration="reg_anna",
+        recipient=endpoint,
+        channel="webhook",
+        key_id="",
+        created_ms=100 + seq,
+        trace="",
+        expires_ms=None,
+        ordered=ordered,
+    )
 
 
 def result(

@@ -16,7 +16,15 @@ from veltrix.ports.feed import Published, Reply
 
 
 def fact(seq: int) -> NumberedFact:
-    return NumberedFact(0, seq, seq, f"cmd_{seq}", 0, "", Fact(FactKind.PERSON_ERASED, "evt", "org"))
+    return NumberedFact(
+        partition=0,
+        seq=seq,
+        offset=seq,
+        command=f"cmd_{seq}",
+        log_time_ms=0,
+        trace="",
+        fact=Fact(FactKind.PERSON_ERASED, "evt", "org"),
+    )
 
 
 def reply(offset: int) -> Reply:

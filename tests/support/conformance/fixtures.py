@@ -1,7 +1,7 @@
 """Fixtures of the conformance suites: one per port (interface), parametrized over its adapters in
 `adapters.py`.
 
-The `lasting_` fixtures include only adapters whose state survives closing.
+The `persistent_` fixtures include only adapters whose state survives closing.
 """
 
 from __future__ import annotations
@@ -80,181 +80,180 @@ def clock() -> ManualClock:
 @pytest.fixture(params=params(LOGS))
 async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[Log]]:
     """A log of two partitions."""
-    subject = await open_subject(request, tmp_path, partitions=2, clock=clock)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path, partitions=2, clock=clock)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(LOGS, lasting=True))
 async def lasting_log(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Log]]:
     """A persistent log of two partitions."""
-    subject = await open_subject(request, tmp_path, partitions=2)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path, partitions=2)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(LEDGERS))
 async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
     """A store of events, registrations and the outcomes of commands."""
-    subject = await open_subject(request, tmp_path, clock=clock)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path, clock=clock)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(LEDGERS, lasting=True))
 async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(VAULTS))
 async def vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
     """A store of the keys that encrypt personal data."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(VAULTS, lasting=True))
 async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(COORDINATORS))
 async def coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(CLUSTER_SETTINGS))
 async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[ClusterSettings]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(COORDINATORS, lasting=True))
 async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(NOTICES))
 async def notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
     """A store of queued mails and webhooks."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(NOTICES, lasting=True))
 async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(DELIVERIES))
 async def deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeNotices]]:
     """A notice store that also implements the delivery queries and admin actions."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(DELIVERIES, lasting=True))
 async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeNotices]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(OUTREACH))
 async def notification_settings(
     request, tmp_path: Path
 ) -> AsyncIterator[AdapterUnderTest[NotificationSettingsStore]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(OUTREACH, lasting=True))
 async def lasting_outreach(
     request, tmp_path: Path
 ) -> AsyncIterator[AdapterUnderTest[NotificationSettingsStore]]:
-    """A persistent store of notification settings."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(ACCESS))
 async def access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
     """A store of API keys."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(ACCESS, lasting=True))
 async def lasting_access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(DOCUMENTS))
 async def documents(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Documents]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(JOURNALS))
 async def journal_store(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[JournalStore]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(MEMBERS))
 async def members(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Members]]:
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(CHANNELS))
 async def channel(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[MailTransport]]:
     """A mail transport whose destination accepts mail."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()
 
 
 @pytest.fixture(params=params(FEEDS))
 async def feed(request, tmp_path: Path) -> AsyncIterator[Feed]:
-    subject = await open_subject(request, tmp_path)
-    yield subject.adapter
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test.adapter
+    await under_test.close()
 
 
 @pytest.fixture(params=params(REPLIES))
 async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
     """A channel that returns decisions to the process that submitted the commands."""
-    subject = await open_subject(request, tmp_path)
-    yield subject.adapter
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test.adapter
+    await under_test.close()
 
 
 @pytest.fixture(params=params(PAYMENT_PROVIDERS))
 async def payment_provider(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[ProviderHarness]]:
     """A payment provider's adapter in its test harness."""
-    subject = await open_subject(request, tmp_path)
-    yield subject
-    await subject.close()
+    under_test = await open_subject(request, tmp_path)
+    yield under_test
+    await under_test.close()

@@ -12,5 +12,5 @@ def records(count: int, start: int = 0) -> list[Record]:
 
 async def values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
     """Return the payloads of a partition's records, starting at `offset`."""
-    page = await log.read(partition, offset, 10_000, 0)
+    page = await log.read(partition, offset, max_records=10_000, wait_s=0)
     return [record.value for record in page]

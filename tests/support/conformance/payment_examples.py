@@ -1,6 +1,4 @@
-"""Sample requests for tests of payment provider adapters: `OPENING` opens a checkout, and `ORDER` requests
-a refund.
-"""
+"""Sample requests for tests of payment provider adapters."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, Pro
 class ProviderHarness:
     """A provider's adapter, an account, and controls for the provider's side.
 
-    `fails` says whether faults can be injected. `closable_methods` are methods whose payments can be closed.
+    `closable_methods` are methods whose payments can be closed.
     """
 
     fails = True

@@ -1,6 +1,6 @@
 """Records a payment adapter's requests and the fake provider's responses, for comparison with the real API.
 
-The fake's page size (`listed`) is set to 1, so that pagination requests are recorded too.
+The fake's page size is set to 1, so that pagination requests are recorded too.
 """
 
 from dataclasses import replace

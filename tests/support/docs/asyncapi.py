@@ -68,7 +68,7 @@ def document() -> dict[str, Any]:
             "endpoint": {
                 "address": None,
                 "description": "The URL that the organizer set for the endpoint.",
-                "messages": {short: {"$ref": f"#/components/messages/{short}"} for short in types_by_kind},
+                "messages": {kind: {"$ref": f"#/components/messages/{kind}"} for kind in types_by_kind},
             }
         },
         "operations": {
@@ -81,19 +81,19 @@ def document() -> dict[str, Any]:
         },
         "components": {
             "messages": {
-                short: {
+                kind: {
                     "name": name,
                     "summary": meanings[name],
                     "contentType": MEDIA_TYPE,
                     "headers": {"$ref": "#/components/schemas/Headers"},
                     "payload": {
                         "allOf": [
-                            ping if name == PING else change if short in CHANGE_KINDS else fact,
+                            ping if name == PING else change if kind in CHANGE_KINDS else fact,
                             {"properties": {"type": {"const": name}}},
                         ]
                     },
                 }
-                for short, name in types_by_kind.items()
+                for kind, name in types_by_kind.items()
             },
             "schemas": {"Headers": _HEADERS, **dict(sorted(schemas.items()))},
         },

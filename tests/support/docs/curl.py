@@ -24,7 +24,7 @@ def parser() -> argparse.ArgumentParser:
     options.add_argument("-d", "--data-binary", dest="data")
     options.add_argument("-D", dest="head", type=Path)
     options.add_argument("-o", dest="output", type=Path)
-    options.add_argument("--max-time", dest="most_s", type=float)
+    options.add_argument("--max-time", dest="max_time_s", type=float)
     return options
 
 
@@ -38,7 +38,7 @@ def main(arguments: list[str]) -> int:
     method = options.method or ("GET" if data is None else "POST")
     try:
         with (
-            httpx.Client(timeout=options.most_s or 30.0, trust_env=False) as client,
+            httpx.Client(timeout=options.max_time_s or 30.0, trust_env=False) as client,
             client.stream(method, options.url, headers=headers, content=data) as response,
         ):
             if options.fail and response.status_code >= 400:

@@ -157,9 +157,9 @@ def compare(page: Path, outputs: Path) -> None:
 def unexpected(page: Path, outputs: Path) -> list[str]:
     """Return the error responses that examples printed but the page does not document."""
     documented: set[int] = set()
-    for before, after in pairwise(pages.blocks(pages.read(page))):
-        if after.info[:2] == ("json", "answer") and "urn:veltrix:problem:" in after.text:
-            documented.add(before.line)
+    for example, response_block in pairwise(pages.blocks(pages.read(page))):
+        if response_block.info[:2] == ("json", "answer") and "urn:veltrix:problem:" in response_block.text:
+            documented.add(example.line)
     return [
         f"{page.name}:{line}: {text}"
         for line, text in printed_by(outputs).items()

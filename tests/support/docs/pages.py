@@ -39,18 +39,18 @@ def read(path: Path) -> str:
 def blocks(text: str) -> list[Block]:
     """The fenced blocks of a document, in order."""
     parsed: list[Block] = []
-    ticks, inside = "", [""]
-    head = (0, ("",))
+    open_fence, block_lines = "", [""]
+    block_header = (0, ("",))
     for number, line in enumerate(text.splitlines(), start=1):
         fence = _FENCE.match(line)
-        if not ticks and fence:
-            ticks, inside, head = fence["ticks"], [], (number, tuple(fence["info"].split()))
-        elif fence and fence["ticks"] == ticks and not fence["info"]:
-            parsed.append(Block(*head, "\n".join(inside) + "\n"))
-            ticks = ""
-        elif ticks:
-            inside.append(line)
-    assert not ticks, f"the fence in line {head[0]} is never closed"
+        if not open_fence and fence:
+            open_fence, block_lines, block_header = fence["ticks"], [], (number, tuple(fence["info"].split()))
+        elif fence and fence["ticks"] == open_fence and not fence["info"]:
+            parsed.append(Block(*block_header, "\n".join(block_lines) + "\n"))
+            open_fence = ""
+        elif open_fence:
+            block_lines.append(line)
+    assert not open_fence, f"the fence in line {block_header[0]} is never closed"
     return parsed
 
 
@@ -90,8 +90,8 @@ def rows(text: str) -> Iterator[list[str]]:
     """Yield the cells of every table row, skipping header and separator rows."""
     lines = text.splitlines()
     for index, line in enumerate(lines):
-        rule = index + 1 < len(lines) and re.fullmatch(r"\|[-:| ]+\|", lines[index + 1])
-        if line.startswith("|") and not rule and not re.fullmatch(r"\|[-:| ]+\|", line):
+        is_header = index + 1 < len(lines) and re.fullmatch(r"\|[-:| ]+\|", lines[index + 1])
+        if line.startswith("|") and not is_header and not re.fullmatch(r"\|[-:| ]+\|", line):
             yield [cell.strip() for cell in line.strip().strip("|").split(" | ")]
 
 

@@ -42,7 +42,7 @@ SKIPPED_SHOWN = 16
 
 @dataclass
 class ModelItem:
-    """A ticket or an add-on. For an add-on, `ticket` is the number of its ticket."""
+    """A ticket or an add-on. An add-on has the `ticket_number` of the ticket that it belongs to."""
 
     number: int
     category: str
@@ -108,9 +108,9 @@ class ModelEvent:
         return Counter(
             pool
             for key in categories
-            for kind in self.spec.categories
-            if kind.key == key
-            for pool in kind.pools
+            for ticket_type in self.spec.categories
+            if ticket_type.key == key
+            for pool in ticket_type.pools
         )
 
     def needs(self, registration: ModelRegistration) -> Counter[str]:
@@ -214,6 +214,7 @@ class Naive:
         """Decide a command. `new_id` is the id of anything it creates, which the model cannot compute."""
         previous_now = self.now
         if envelope.stamp_ms is not None and envelope.stamp_ms >= 0:
+            # Time follows the log's append time, but runs at most 5 s ahead of the sender's clock.
             self.now = max(self.now, min(append_ms, envelope.stamp_ms + 5_000))
         if envelope.id in self.fingerprints:
             same = self.fingerprints[envelope.id] == envelope.fingerprint
@@ -221,6 +222,7 @@ class Naive:
         self.fingerprints[envelope.id] = envelope.fingerprint
         if isinstance(envelope.body, commands.CorrectTime):
             assert envelope.stamp_ms is not None
+            # Three clocks vote. Time moves backwards only if it is more than 10 s ahead.
             corrected = median([append_ms, envelope.stamp_ms, envelope.body.ledger_ms])
             self.now = (
                 corrected if corrected > previous_now or previous_now - corrected > 10_000 else previous_now
@@ -348,14 +350,14 @@ class Naive:
     def _change(
         self, event: ModelEvent, _: Envelope, body: commands.ChangeEvent, *__: Any
     ) -> FactsOrRefusals:
-        reasons = ended_refusals(event)
+        refusals = ended_refusals(event)
         if body.if_version != event.version:
-            reasons.add(Refusal.VERSION_CONFLICT)
+            refusals.add(Refusal.VERSION_CONFLICT)
         removed_pools = {pool.key for pool in event.spec.pools} - {pool.key for pool in body.spec.pools}
         if body.spec.slug != event.spec.slug or (removed_pools and event.status is not EventStatus.DRAFT):
-            reasons.add(Refusal.INVALID_CHANGE)
-        if reasons or body.spec == event.spec:
-            return reasons or []
+            refusals.add(Refusal.INVALID_CHANGE)
+        if refusals or body.spec == event.spec:
+            return refusals or []
         event.spec = body.spec
         event.version += 1
         return [ModelFact(FactKind.EVENT_CHANGED, event.id)]
@@ -371,31 +373,35 @@ class Naive:
         return ended_refusals(event) or self._set_status(event, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
     def _close(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
-        reasons = ended_refusals(event) | ({Refusal.NOT_OPEN} if event.status is EventStatus.DRAFT else set())
-        return reasons or self._set_status(event, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
+        refusals = ended_refusals(event) | (
+            {Refusal.NOT_OPEN} if event.status is EventStatus.DRAFT else set()
+        )
+        return refusals or self._set_status(event, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
     def _cancel_event(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
-        reasons = ended_refusals(event) - {Refusal.EVENT_CANCELLED}
-        if self.now < event.ends_ms() + 14 * 86_400_000:
-            reasons.discard(Refusal.EVENT_ENDED)
-        return reasons or self._set_status(event, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
+        refusals = ended_refusals(event) - {Refusal.EVENT_CANCELLED}
+        if self.now < event.ends_ms() + 14 * 86_400_000:  # cancellable for two weeks after the end
+            refusals.discard(Refusal.EVENT_ENDED)
+        return refusals or self._set_status(event, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
     def _end(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
         if event.status is EventStatus.ENDED:
             return []
-        reasons = ended_refusals(event)
+        refusals = ended_refusals(event)
         if event.status is EventStatus.DRAFT:
-            reasons.add(Refusal.NOT_OPEN)
+            refusals.add(Refusal.NOT_OPEN)
         if self.now < event.ends_ms():
-            reasons.add(Refusal.NOT_ENDED_YET)
-        return reasons or self._set_status(event, EventStatus.ENDED, FactKind.EVENT_ENDED)
+            refusals.add(Refusal.NOT_ENDED_YET)
+        return refusals or self._set_status(event, EventStatus.ENDED, FactKind.EVENT_ENDED)
 
     def _remind(self, event: ModelEvent, *_: Any) -> FactsOrRefusals:
         if event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
             return []
         hours = (24,) if event.spec.reminders is None else event.spec.reminders
         starts = event.spec.starts_ms()
-        due = [lead for lead in hours if event.reminded < starts - lead * 3_600_000 <= self.now]
+        due = [
+            lead_hours for lead_hours in hours if event.reminded < starts - lead_hours * 3_600_000 <= self.now
+        ]
         if not due or self.now >= starts:
             return []
         event.reminded = self.now
@@ -407,26 +413,26 @@ class Naive:
     def _register(
         self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
     ) -> FactsOrRefusals:
-        public = envelope.actor is Actor.REGISTRANT
+        is_buyer = envelope.actor is Actor.REGISTRANT
         spec = event.spec
-        reasons = ended_refusals(event)
+        refusals = ended_refusals(event)
         if event.status in (EventStatus.DRAFT, EventStatus.CLOSED):
-            reasons.add(Refusal.NOT_OPEN)
-        if public:
-            reasons |= window_refusals(spec, self.now) | code_refusals(event, body)
-        reasons |= form_refusals(spec, body.form_version)
+            refusals.add(Refusal.NOT_OPEN)
+        if is_buyer:
+            refusals |= window_refusals(spec, self.now) | code_refusals(event, body)
+        refusals |= form_refusals(spec, body.form_version)
         for key in body.categories:
-            reasons |= ticket_type_refusals(spec, key, public, self.now)
+            refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
         if not 1 <= len(body.categories) <= spec.seats_per_registration:
-            reasons.add(Refusal.PARTY_TOO_LARGE)
-        reasons |= person_refusals(event, body.person, len(body.categories))
-        if reasons:
-            return reasons
+            refusals.add(Refusal.PARTY_TOO_LARGE)
+        refusals |= person_refusals(event, body.person, len(body.categories))
+        if refusals:
+            return refusals
         needs = event.pool_demand(list(body.categories))
         number = 1 + max(
             (item.number for registration in event.registrations for item in registration.items), default=0
         )
-        prices = {kind.key: kind.price_minor for kind in spec.categories}
+        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.categories}
         items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
         registration = ModelRegistration(
             new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
@@ -451,9 +457,9 @@ class Naive:
     def _confirm(
         self, event: ModelEvent, envelope: Envelope, body: commands.ConfirmHold, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status is Status.CONFIRMED and registration.holds:
             return []
         if registration.status is not Status.HELD:
@@ -468,9 +474,9 @@ class Naive:
     def _extend(
         self, event: ModelEvent, envelope: Envelope, body: commands.ExtendHold, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
         assert registration.deadline is not None
@@ -481,9 +487,9 @@ class Naive:
     def _release(
         self, event: ModelEvent, envelope: Envelope, body: commands.ReleaseHold, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
         registration.status, registration.deadline = Status.CANCELLED, None
@@ -517,31 +523,31 @@ class Naive:
         if registration.changed <= self.now:
             return []
         assert registration.deadline is not None
-        length = registration.deadline - registration.changed
+        duration_ms = registration.deadline - registration.changed
         if registration.deadline == event.ends_ms() and event.spec.holds is not None:
-            length = max(length, event.spec.holds.ttl_s * 1000)
-        earlier = min(registration.changed - body.ahead_ms, self.now) + length
-        registration.deadline = min(max(earlier, self.now), event.ends_ms())
+            duration_ms = max(duration_ms, event.spec.holds.ttl_s * 1000)
+        corrected_deadline = min(registration.changed - body.ahead_ms, self.now) + duration_ms
+        registration.deadline = min(max(corrected_deadline, self.now), event.ends_ms())
         registration.holds += 1
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _cancel(
         self, event: ModelEvent, envelope: Envelope, body: commands.Cancel, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status is Status.CANCELLED and body.seat is None:
             return []
         cancelled = [item for item in registration.active_items() if body.seat in (None, item.number)]
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if not cancelled:
-            reasons.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_SEAT)
         if envelope.actor is Actor.REGISTRANT and any(item.checked_in_ms is not None for item in cancelled):
-            reasons.add(Refusal.SEAT_CHECKED_IN)
-        if reasons:
-            return reasons
+            refusals.add(Refusal.SEAT_CHECKED_IN)
+        if refusals:
+            return refusals
         if len(cancelled) == len(registration.active_items()):
             registration.status, registration.deadline = Status.CANCELLED, None
             return record_change(registration, FactKind.REGISTRATION_CANCELLED)
@@ -549,20 +555,20 @@ class Naive:
         return record_change(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
 
     def _move(self, event: ModelEvent, envelope: Envelope, body: commands.Move, *_: Any) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
-        public = envelope.actor is Actor.REGISTRANT
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
+        is_buyer = envelope.actor is Actor.REGISTRANT
         item = next((item for item in registration.active_items() if item.number == body.seat), None)
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if item is None:
-            reasons.add(Refusal.UNKNOWN_SEAT)
-        elif public and item.checked_in_ms is not None:
-            reasons.add(Refusal.SEAT_CHECKED_IN)
-        reasons |= ticket_type_refusals(event.spec, body.category, public, self.now)
-        if reasons or item is None or item.category == body.category:
-            return reasons or []
+            refusals.add(Refusal.UNKNOWN_SEAT)
+        elif is_buyer and item.checked_in_ms is not None:
+            refusals.add(Refusal.SEAT_CHECKED_IN)
+        refusals |= ticket_type_refusals(event.spec, body.category, is_buyer, self.now)
+        if refusals or item is None or item.category == body.category:
+            return refusals or []
         if registration.status in SEATED:
             extra = Counter(
                 dict.fromkeys(event.pool_demand([body.category]) - event.pool_demand([item.category]), 1)
@@ -570,26 +576,30 @@ class Naive:
             if not event.has_room(extra) or (extra and event.must_queue(extra)):
                 return {Refusal.FULL}
         item.category = body.category
-        item.price = next(kind.price_minor for kind in event.spec.categories if kind.key == body.category)
+        item.price = next(
+            ticket_type.price_minor
+            for ticket_type in event.spec.categories
+            if ticket_type.key == body.category
+        )
         return record_change(registration, FactKind.REGISTRATION_MOVED)
 
     def _transfer(
         self, event: ModelEvent, envelope: Envelope, body: commands.Transfer, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         items = [item for item in registration.active_items() if body.seat in (None, item.number)]
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if not items:
-            reasons.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_SEAT)
         if any(item.checked_in_ms is not None for item in items):
-            reasons.add(Refusal.SEAT_CHECKED_IN)
+            refusals.add(Refusal.SEAT_CHECKED_IN)
         if body.seat is None and body.person != registration.person:
-            reasons |= person_refusals(event, body.person, len(registration.active_items()))
-        if reasons:
-            return reasons
+            refusals |= person_refusals(event, body.person, len(registration.active_items()))
+        if refusals:
+            return refusals
         for item in registration.items if body.seat is None else items:
             item.holder += 1
             item.key_id = None if body.seat is None else body.box.key_id
@@ -601,14 +611,14 @@ class Naive:
     def _answers(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
-        reasons |= form_refusals(event.spec, body.form_version)
-        if reasons:
-            return reasons
+            refusals.add(Refusal.NOT_ACTIVE)
+        refusals |= form_refusals(event.spec, body.form_version)
+        if refusals:
+            return refusals
         registration.key_id = body.box.key_id
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
@@ -627,8 +637,8 @@ class Naive:
         self, event: ModelEvent, _: Envelope, body: commands.AttributeKey, *__: Any
     ) -> FactsOrRefusals:
         registration = event.find(body.registration)
-        needed = registration is not None and registration.key_id == body.key_id and not body.whole
-        return {Refusal.VERSION_CONFLICT} if needed else []
+        is_key_in_use = registration is not None and registration.key_id == body.key_id and not body.whole
+        return {Refusal.VERSION_CONFLICT} if is_key_in_use else []
 
     def _check_in(self, event: ModelEvent, _: Envelope, body: commands.CheckIn, *__: Any) -> FactsOrRefusals:
         if event.status is EventStatus.CANCELLED:
@@ -642,17 +652,17 @@ class Naive:
         if not matches:
             return {Refusal.UNKNOWN_SEAT}
         [(registration, item)] = matches
-        reasons: set[Refusal] = set()
+        refusals: set[Refusal] = set()
         if item.holder != body.holder:
-            reasons.add(Refusal.TICKET_REPLACED)
+            refusals.add(Refusal.TICKET_REPLACED)
         if registration.status is not Status.CONFIRMED:
-            reasons.add(Refusal.NOT_CONFIRMED)
+            refusals.add(Refusal.NOT_CONFIRMED)
         if body.undo and item.checked_in_ms is None:
-            reasons.add(Refusal.NOT_CHECKED_IN)
+            refusals.add(Refusal.NOT_CHECKED_IN)
         if not body.undo and item.checked_in_ms is not None:
-            reasons.add(Refusal.ALREADY_CHECKED_IN)
-        if reasons:
-            return reasons
+            refusals.add(Refusal.ALREADY_CHECKED_IN)
+        if refusals:
+            return refusals
         at_ms = self.now if body.scanned_at_ms is None else min(self.now, body.scanned_at_ms)
         item.checked_in_ms = None if body.undo else at_ms
         return record_change(
@@ -698,16 +708,16 @@ def code_refusals(event: ModelEvent, body: commands.Register) -> set[Refusal]:
     code = codes.get(body.access_code)
     if code is None:
         return {Refusal.ACCESS_CODE_INVALID}
-    reasons: set[Refusal] = set()
+    refusals: set[Refusal] = set()
     if code.categories and any(key not in code.categories for key in body.categories):
-        reasons.add(Refusal.ACCESS_CODE_INVALID)
+        refusals.add(Refusal.ACCESS_CODE_INVALID)
     used = sum(
         registration.code == code.hash and registration.status in ACTIVE
         for registration in event.registrations
     )
     if code.uses is not None and used >= code.uses:
-        reasons.add(Refusal.ACCESS_CODE_USED_UP)
-    return reasons
+        refusals.add(Refusal.ACCESS_CODE_USED_UP)
+    return refusals
 
 
 def form_refusals(spec: EventSpec, version: int) -> set[Refusal]:
@@ -715,12 +725,12 @@ def form_refusals(spec: EventSpec, version: int) -> set[Refusal]:
     return set() if version in known else {Refusal.FORM_VERSION_OUTDATED}
 
 
-def ticket_type_refusals(spec: EventSpec, key: str, public: bool, now: int) -> set[Refusal]:
-    matches = [kind for kind in spec.categories if kind.key == key]
+def ticket_type_refusals(spec: EventSpec, key: str, is_buyer: bool, now: int) -> set[Refusal]:
+    matches = [ticket_type for ticket_type in spec.categories if ticket_type.key == key]
     if not matches:
         return {Refusal.UNKNOWN_CATEGORY}
     window = matches[0].window
-    if not public or window is None:
+    if not is_buyer or window is None:
         return set()
     on_sale = (window.opens_ms or 0) <= now < (window.closes_ms or 10**15)
     return set() if on_sale else {Refusal.CATEGORY_NOT_ON_SALE}
@@ -728,27 +738,27 @@ def ticket_type_refusals(spec: EventSpec, key: str, public: bool, now: int) -> s
 
 def person_refusals(event: ModelEvent, person: str, seats: int) -> set[Refusal]:
     """Return the per-person limits that `seats` more tickets would violate."""
-    reasons: set[Refusal] = set()
+    refusals: set[Refusal] = set()
     existing = event.of_person(person)
     if event.spec.one_per_email and existing:
-        reasons.add(Refusal.ALREADY_REGISTERED)
+        refusals.add(Refusal.ALREADY_REGISTERED)
     limit = event.spec.seats_per_person
     if limit is not None and seats + sum(len(registration.tickets()) for registration in existing) > limit:
-        reasons.add(Refusal.SEATS_PER_PERSON)
-    return reasons
+        refusals.add(Refusal.SEATS_PER_PERSON)
+    return refusals
 
 
 def find_for_change(
     event: ModelEvent, envelope: Envelope, registration_id: str
 ) -> tuple[ModelRegistration | None, set[Refusal]]:
     """Return the registration, and any reasons why the sender may not change it."""
-    reasons: set[Refusal] = set()
+    refusals: set[Refusal] = set()
     if event.status is EventStatus.CANCELLED and envelope.actor is not Actor.SYSTEM:
-        reasons.add(Refusal.EVENT_CANCELLED)
+        refusals.add(Refusal.EVENT_CANCELLED)
     registration = event.find(registration_id)
     if registration is None:
-        return None, reasons | {Refusal.UNKNOWN_REGISTRATION}
+        return None, refusals | {Refusal.UNKNOWN_REGISTRATION}
     uses_link = envelope.actor is Actor.REGISTRANT or envelope.holder is not None
     if uses_link and envelope.holder != registration.holder:
-        reasons.add(Refusal.LINK_REPLACED)
-    return registration, reasons
+        refusals.add(Refusal.LINK_REPLACED)
+    return registration, refusals

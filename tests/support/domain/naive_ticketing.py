@@ -163,9 +163,9 @@ class NaiveTicketing(Naive):
     """The reference model of a partition (a shard of events) under rules version 4."""
 
     sells_after_the_end = True
-    """Before rules 13, buyers could still change their ticket type after the event."""
+    """Whether buyers can change their ticket type after the event, as before rules version 13."""
     promotes_with_addons = False
-    """From rules 13, a party gets its free add-ons in the same promotion."""
+    """Whether a promoted registration gets its available add-ons at once, as since rules version 13."""
 
     def _handlers(self) -> dict[type[commands.Command], Any]:
         return super()._handlers() | {commands.ChooseAddOn: self._choose, commands.RecordPayment: self._pay}
@@ -224,7 +224,7 @@ class NaiveTicketing(Naive):
     # -- holds and money -------------------------------------------------------------------------
 
     def _hold_end(self, event: ModelEvent, registration: ModelRegistration, extra: int = 0) -> int | None:
-        """Return the hold deadline if the price rises by `extra`, or None if no hold applies."""
+        """Return the hold deadline after the price increase, or None if no hold applies."""
         terms, holds = event.spec.payment, event.spec.holds
         if terms is None:
             return None if holds is None else min(self.now + holds.ttl_s * 1000, event.ends_ms())
@@ -245,12 +245,12 @@ class NaiveTicketing(Naive):
             registration.holds += 1
 
     def _grant_addon(
-        self, event: ModelEvent, registration: ModelRegistration, item: ModelItem, extra: int
+        self, event: ModelEvent, registration: ModelRegistration, item: ModelItem, price_increase: int
     ) -> None:
-        """Grant an add-on at once, or hold it until `extra` is paid."""
+        """Grant an add-on at once, or hold it until the price increase is paid."""
         until = (
-            self._hold_end(event, registration, extra)
-            if event.spec.payment is not None and extra > 0
+            self._hold_end(event, registration, price_increase)
+            if event.spec.payment is not None and price_increase > 0
             else None
         )
         item.addon, item.held_until_ms = ("given" if until is None else "held"), until
@@ -304,36 +304,36 @@ class NaiveTicketing(Naive):
 
     # -- registering -----------------------------------------------------------------------------
 
-    def _code_refusals(self, event: ModelEvent, body: commands.Register, public: bool) -> set[Refusal]:
+    def _code_refusals(self, event: ModelEvent, body: commands.Register, is_buyer: bool) -> set[Refusal]:
         codes = codes_of(event)
         if not event.spec.codes_by_category or not codes:
-            return code_refusals(event, body) if public else set()
+            return code_refusals(event, body) if is_buyer else set()
         tickets = [{key} for key in body.categories]
         for addon in body.addons or ():
             if addon.seat in range(len(tickets)):
                 tickets[addon.seat].add(addon.category)
-        locked_types = locked_ticket_types(event) if public else set()
-        needing = [wanted & locked_types for wanted in tickets if wanted & locked_types]
-        if public and any(code.locks and not code.categories for code in codes.values()):
-            needing = tickets
+        locked_types = locked_ticket_types(event) if is_buyer else set()
+        locked_choices = [type_keys & locked_types for type_keys in tickets if type_keys & locked_types]
+        if is_buyer and any(code.locks and not code.categories for code in codes.values()):
+            locked_choices = tickets
         if body.access_code is None:
-            return {Refusal.ACCESS_CODE_REQUIRED} if needing else set()
+            return {Refusal.ACCESS_CODE_REQUIRED} if locked_choices else set()
         code = codes.get(body.access_code)
         if code is None:
             return {Refusal.ACCESS_CODE_INVALID}
-        reasons: set[Refusal] = set()
+        refusals: set[Refusal] = set()
         if code.valid is not None and not code.valid.contains(self.now):
-            reasons.add(Refusal.ACCESS_CODE_INVALID)
-        if not all(unlocks(code, key) for wanted in needing for key in wanted):
-            reasons.add(Refusal.ACCESS_CODE_INVALID)
-        counts = any(covers(code, key) for wanted in tickets for key in wanted)
+            refusals.add(Refusal.ACCESS_CODE_INVALID)
+        if not all(unlocks(code, key) for type_keys in locked_choices for key in type_keys):
+            refusals.add(Refusal.ACCESS_CODE_INVALID)
+        is_code_used = any(covers(code, key) for type_keys in tickets for key in type_keys)
         remaining = 10**9 if code.uses is None else code.uses - use_count(event, body.access_code)
-        if counts and remaining < max(1, len(needing)):
-            reasons.add(Refusal.ACCESS_CODE_USED_UP)
-        return reasons
+        if is_code_used and remaining < max(1, len(locked_choices)):
+            refusals.add(Refusal.ACCESS_CODE_USED_UP)
+        return refusals
 
     def _choice_refusals(self, event: ModelEvent, body: commands.Register) -> set[Refusal]:
-        ticket_types = {kind.key: kind for kind in event.spec.categories}
+        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
         chosen: dict[int, list[str]] = {}
         has_invalid_addon = any(
             key in ticket_types and ticket_types[key].addon_to is not None for key in body.categories
@@ -346,27 +346,27 @@ class NaiveTicketing(Naive):
                 or clashes(event, body.categories[addon.seat], siblings, addon.category)
             )
             siblings.append(addon.category)
-        reasons = {Refusal.ADDON_NOT_ALLOWED} if has_invalid_addon else set()
+        refusals = {Refusal.ADDON_NOT_ALLOWED} if has_invalid_addon else set()
         terms = event.spec.payment
         if body.payment is not UNSET and (terms is None or not getattr(terms, body.payment.value)):
-            reasons.add(Refusal.PAYMENT_REFUSED)
-        return reasons
+            refusals.add(Refusal.PAYMENT_REFUSED)
+        return refusals
 
     def _register(
         self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
     ) -> FactsOrRefusals:
-        public, spec = envelope.actor is Actor.REGISTRANT, event.spec
-        reasons = self._closed(event, public) | self._code_refusals(event, body, public)
-        reasons |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
+        is_buyer, spec = envelope.actor is Actor.REGISTRANT, event.spec
+        refusals = self._closed(event, is_buyer) | self._code_refusals(event, body, is_buyer)
+        refusals |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
         for key in (*body.categories, *(addon.category for addon in body.addons or ())):
-            reasons |= ticket_type_refusals(spec, key, public, self.now)
+            refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
         if not 1 <= len(body.categories) <= spec.seats_per_registration:
-            reasons.add(Refusal.PARTY_TOO_LARGE)
-        reasons |= person_refusals(event, body.person, len(body.categories))
-        if reasons:
-            return reasons
+            refusals.add(Refusal.PARTY_TOO_LARGE)
+        refusals |= person_refusals(event, body.person, len(body.categories))
+        if refusals:
+            return refusals
         needs = event.pool_demand(list(body.categories))
-        prices = {kind.key: kind.price_minor for kind in spec.categories}
+        prices = {ticket_type.key: ticket_type.price_minor for ticket_type in spec.categories}
         number = self._next_number(event)
         items = [ModelItem(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
         for item, guest in zip(items, body.guests or (), strict=False):
@@ -404,10 +404,10 @@ class NaiveTicketing(Naive):
         return [ModelFact(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
 
     def _closed(self, event: ModelEvent, public: bool) -> set[Refusal]:
-        reasons = ended_refusals(event) | (window_refusals(event.spec, self.now) if public else set())
+        refusals = ended_refusals(event) | (window_refusals(event.spec, self.now) if public else set())
         if event.status in (EventStatus.DRAFT, EventStatus.CLOSED):
-            reasons.add(Refusal.NOT_OPEN)
-        return reasons
+            refusals.add(Refusal.NOT_OPEN)
+        return refusals
 
     def _next_number(self, event: ModelEvent) -> int:
         return 1 + max(
@@ -445,17 +445,19 @@ class NaiveTicketing(Naive):
         if code is None or name is None:
             return
         locked_types = locked_ticket_types(event)
-        parties = [
+        bundles = [
             [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
             for ticket in registration.tickets()
         ]
-        parties = [party for party in parties if any(covers(code, item.category) for item in party)]
-        first = [party for party in parties if any(item.category in locked_types for item in party)]
-        parties = first + [party for party in parties if party not in first]
-        remaining = len(parties) if code.uses is None else code.uses - use_count(event, name)
-        for party in parties[:remaining]:
-            party[0].code = name
-            for item in party:
+        bundles = [bundle for bundle in bundles if any(covers(code, item.category) for item in bundle)]
+        locked_bundles = [
+            bundle for bundle in bundles if any(item.category in locked_types for item in bundle)
+        ]
+        bundles = locked_bundles + [bundle for bundle in bundles if bundle not in locked_bundles]
+        remaining = len(bundles) if code.uses is None else code.uses - use_count(event, name)
+        for bundle in bundles[:remaining]:
+            bundle[0].code = name
+            for item in bundle:
                 if covers(code, item.category) and code.discount is not None:
                     item.price = code.discount.applied(item.price)
 
@@ -467,14 +469,14 @@ class NaiveTicketing(Naive):
         """Like `find_for_change`, but also accept the link of a single ticket."""
         if envelope.seat is None:
             return find_for_change(event, envelope, registration_id)
-        registration, reasons = find_for_change(
+        registration, refusals = find_for_change(
             event, replace(envelope, actor=Actor.ORGANIZER, holder=None), registration_id
         )
         if registration is not None:
             holders = [item.holder for item in registration.active_items() if item.number == envelope.seat]
             if holders != [envelope.holder]:
-                reasons.add(Refusal.LINK_REPLACED)
-        return registration, reasons
+                refusals.add(Refusal.LINK_REPLACED)
+        return registration, refusals
 
     def _find_item(
         self, registration: ModelRegistration, envelope: Envelope, number: int | None
@@ -492,19 +494,21 @@ class NaiveTicketing(Naive):
     def _offer_refusals(
         self, event: ModelEvent, envelope: Envelope, key: str, code: AccessCode | None
     ) -> set[Refusal]:
-        public = envelope.actor is Actor.REGISTRANT
-        reasons = ticket_type_refusals(event.spec, key, public, self.now)
-        if not reasons and public and not self.sells_after_the_end and self.now >= event.ends_ms():
+        is_buyer = envelope.actor is Actor.REGISTRANT
+        refusals = ticket_type_refusals(event.spec, key, is_buyer, self.now)
+        if not refusals and is_buyer and not self.sells_after_the_end and self.now >= event.ends_ms():
             return {Refusal.CATEGORY_NOT_ON_SALE}
         is_locked = event.spec.codes_by_category and any(
             key in other.categories and other.locks for other in codes_of(event).values()
         )
-        if not reasons and public and is_locked and (code is None or not unlocks(code, key)):
+        if not refusals and is_buyer and is_locked and (code is None or not unlocks(code, key)):
             return {Refusal.CATEGORY_NOT_ON_SALE}
-        return reasons
+        return refusals
 
     def _price(self, event: ModelEvent, key: str, code: AccessCode | None) -> int:
-        price = next(kind.price_minor for kind in event.spec.categories if kind.key == key)
+        price = next(
+            ticket_type.price_minor for ticket_type in event.spec.categories if ticket_type.key == key
+        )
         if code is None or code.discount is None or not covers(code, key):
             return price
         return code.discount.applied(price)
@@ -512,24 +516,24 @@ class NaiveTicketing(Naive):
     def _choose(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChooseAddOn, offset: int, _: str
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
         if envelope.actor is Actor.REGISTRANT:
-            reasons |= self._closed(event, public=True)
-        if registration is None or reasons:
-            return reasons
+            refusals |= self._closed(event, public=True)
+        if registration is None or refusals:
+            return refusals
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if envelope.seat is not None:
-            reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
+            refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
         ticket = next((item for item in registration.tickets() if item.number == body.seat), None)
         if ticket is None:
-            return reasons | {Refusal.UNKNOWN_SEAT}
+            return refusals | {Refusal.UNKNOWN_SEAT}
         code = self._code(event, ticket)
-        reasons |= self._offer_refusals(event, envelope, body.category, code)
+        refusals |= self._offer_refusals(event, envelope, body.category, code)
         if clashes(event, ticket.category, addons_of(registration, ticket), body.category):
-            reasons.add(Refusal.ADDON_NOT_ALLOWED)
-        if reasons:
-            return reasons
+            refusals.add(Refusal.ADDON_NOT_ALLOWED)
+        if refusals:
+            return refusals
         status = self._addon_status(event, registration, body.category, None)
         if status == "full":
             return {Refusal.FULL}
@@ -552,9 +556,9 @@ class NaiveTicketing(Naive):
     def _cancel(
         self, event: ModelEvent, envelope: Envelope, body: commands.Cancel, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status is Status.CANCELLED and body.seat is None:
             return []
         affected = registration.active_items() if body.seat is None and envelope.seat is None else []
@@ -565,9 +569,9 @@ class NaiveTicketing(Naive):
                 *(other for other in registration.active_items() if other.ticket == item.number),
             ]
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if not affected:
-            reasons.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_SEAT)
         if envelope.actor is Actor.REGISTRANT:
             confirmed = [
                 other
@@ -575,11 +579,11 @@ class NaiveTicketing(Naive):
                 if other in registration.capacity_items() and other.held_until_ms is None
             ]
             if registration.status is Status.CONFIRMED and confirmed and not event.spec.returning:
-                reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
+                refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
             if any(other.checked_in_ms is not None for other in affected):
-                reasons.add(Refusal.SEAT_CHECKED_IN)
-        if reasons:
-            return reasons
+                refusals.add(Refusal.SEAT_CHECKED_IN)
+        if refusals:
+            return refusals
         if all(ticket in affected for ticket in registration.tickets()):
             registration.status, registration.deadline = Status.CANCELLED, None
             return record_change(registration, FactKind.REGISTRATION_CANCELLED)
@@ -590,40 +594,47 @@ class NaiveTicketing(Naive):
     def _move(
         self, event: ModelEvent, envelope: Envelope, body: commands.Move, offset: int, _: str
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
-        public, key = envelope.actor is Actor.REGISTRANT, body.category
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
+        is_buyer, key = envelope.actor is Actor.REGISTRANT, body.category
         item = next((item for item in registration.active_items() if item.number == body.seat), None)
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if envelope.seat is not None:
-            reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
+            refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
         if item is None:
-            return reasons | {Refusal.UNKNOWN_SEAT}
-        if public and item.checked_in_ms is not None:
-            reasons.add(Refusal.SEAT_CHECKED_IN)
+            return refusals | {Refusal.UNKNOWN_SEAT}
+        if is_buyer and item.checked_in_ms is not None:
+            refusals.add(Refusal.SEAT_CHECKED_IN)
         number = item.number if item.ticket is None else item.ticket
         ticket = next(other for other in registration.items if other.number == number)
         code = self._code(event, ticket)
-        reasons |= self._offer_refusals(event, envelope, key, code)
-        if reasons or item.category == key:
-            return reasons or []
+        refusals |= self._offer_refusals(event, envelope, key, code)
+        if refusals or item.category == key:
+            return refusals or []
         if self._cannot_move(event, registration, ticket, item, key):
             return {Refusal.ADDON_NOT_ALLOWED}
         price = self._price(event, key, code)
-        extra = price - item.price
+        price_increase = price - item.price
         if registration.status in SEATED and item in registration.capacity_items():
             is_upgrade = (
-                public and item.ticket is None and registration.status is Status.CONFIRMED and extra > 0
+                is_buyer
+                and item.ticket is None
+                and registration.status is Status.CONFIRMED
+                and price_increase > 0
             )
-            if is_upgrade and event.spec.payment and self._hold_end(event, registration, extra) is not None:
+            if (
+                is_upgrade
+                and event.spec.payment
+                and self._hold_end(event, registration, price_increase) is not None
+            ):
                 return {Refusal.PAYMENT_REFUSED}
             needs = Counter(dict.fromkeys(event.pool_demand([key]) - event.pool_demand([item.category]), 1))
             if not event.has_room(needs) or must_queue(event, needs):
                 return {Refusal.FULL}
             if item.ticket is not None and item.held_until_ms is None:
-                self._grant_addon(event, registration, item, extra)
+                self._grant_addon(event, registration, item, price_increase)
         elif item.ticket is not None:
             item.requested_offset = offset
         item.category, item.price = key, price
@@ -635,7 +646,7 @@ class NaiveTicketing(Naive):
         addons = addons_of(registration, ticket)
         if item is not ticket:
             return clashes(event, ticket.category, [other for other in addons if other != item.category], key)
-        ticket_types = {kind.key: kind for kind in event.spec.categories}
+        ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
         return ticket_types[key].addon_to is not None or any(
             clashes(event, key, [], addon) for addon in addons
         )
@@ -643,9 +654,9 @@ class NaiveTicketing(Naive):
     def _transfer(
         self, event: ModelEvent, envelope: Envelope, body: commands.Transfer, offset: int, new_id: str
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         affected = registration.tickets() if body.seat is None and envelope.seat is None else []
         item = self._find_item(registration, envelope, body.seat)
         if item is not None and item.ticket is None:
@@ -656,17 +667,17 @@ class NaiveTicketing(Naive):
             and body.person != registration.person
         )
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
+            refusals.add(Refusal.NOT_ACTIVE)
         if envelope.actor is Actor.REGISTRANT and not event.spec.passing_on:
-            reasons.add(Refusal.ORGANIZER_MUST_CHANGE)
+            refusals.add(Refusal.ORGANIZER_MUST_CHANGE)
         if not affected:
-            reasons.add(Refusal.UNKNOWN_SEAT)
+            refusals.add(Refusal.UNKNOWN_SEAT)
         if any(other.checked_in_ms is not None for other in affected):
-            reasons.add(Refusal.SEAT_CHECKED_IN)
+            refusals.add(Refusal.SEAT_CHECKED_IN)
         if body.person != registration.person and (splits or body.seat is None):
-            reasons |= person_refusals(event, body.person, len(affected))
-        if reasons:
-            return reasons
+            refusals |= person_refusals(event, body.person, len(affected))
+        if refusals:
+            return refusals
         if splits:
             return self._split_off(
                 event,
@@ -721,14 +732,14 @@ class NaiveTicketing(Naive):
     ) -> FactsOrRefusals:
         if envelope.seat is None:
             return super()._answers(event, envelope, body, *rest)
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.status not in ACTIVE:
-            reasons.add(Refusal.NOT_ACTIVE)
-        reasons |= form_refusals(event.spec, body.form_version)
-        if reasons:
-            return reasons
+            refusals.add(Refusal.NOT_ACTIVE)
+        refusals |= form_refusals(event.spec, body.form_version)
+        if refusals:
+            return refusals
         for item in registration.items:
             if item.number == envelope.seat:
                 item.key_id = body.box.key_id
@@ -755,9 +766,9 @@ class NaiveTicketing(Naive):
     def _confirm(
         self, event: ModelEvent, envelope: Envelope, body: commands.ConfirmHold, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.deadline is None:
             return (
                 [] if registration.status is Status.CONFIRMED and registration.holds else {Refusal.NOT_HELD}
@@ -781,18 +792,20 @@ class NaiveTicketing(Naive):
     def _release(
         self, event: ModelEvent, envelope: Envelope, body: commands.ReleaseHold, *rest: Any
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if envelope.seat is None or registration is None or reasons:
-            return reasons or super()._release(event, envelope, body, *rest)
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if envelope.seat is None or registration is None or refusals:
+            return refusals or super()._release(event, envelope, body, *rest)
         return {Refusal.ORGANIZER_MUST_CHANGE if registration.status is Status.HELD else Refusal.NOT_HELD}
 
-    def _move_deadlines(self, registration: ModelRegistration, end: Callable[[int], int]) -> list[ModelFact]:
-        """Apply `end` to every hold deadline of the registration."""
+    def _move_deadlines(
+        self, registration: ModelRegistration, adjust: Callable[[int], int]
+    ) -> list[ModelFact]:
+        """Apply `adjust` to every hold deadline of the registration."""
         for item in registration.active_items():
             if item.held_until_ms is not None:
-                item.held_until_ms = end(item.held_until_ms)
+                item.held_until_ms = adjust(item.held_until_ms)
         if registration.status is Status.HELD and registration.deadline is not None:
-            registration.deadline = end(registration.deadline)
+            registration.deadline = adjust(registration.deadline)
             registration.holds += 1
         self._sync_deadline(registration)
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
@@ -800,9 +813,9 @@ class NaiveTicketing(Naive):
     def _extend(
         self, event: ModelEvent, envelope: Envelope, body: commands.ExtendHold, *_: Any
     ) -> FactsOrRefusals:
-        registration, reasons = self._find_for_change(event, envelope, body.registration)
-        if registration is None or reasons:
-            return reasons
+        registration, refusals = self._find_for_change(event, envelope, body.registration)
+        if registration is None or refusals:
+            return refusals
         if registration.deadline is None:
             return {Refusal.NOT_HELD}
         until = self.now + body.ttl_s * 1000
@@ -819,11 +832,11 @@ class NaiveTicketing(Naive):
         began = registration.changed
 
         def corrected(end: int) -> int:
-            length = end - began
+            duration_ms = end - began
             if end == event.ends_ms():
-                length = max(length, self._default_hold_ms(event, registration))
-            earlier = min(began - body.ahead_ms, self.now) + length
-            return min(max(earlier, self.now), event.ends_ms())
+                duration_ms = max(duration_ms, self._default_hold_ms(event, registration))
+            corrected_deadline = min(began - body.ahead_ms, self.now) + duration_ms
+            return min(max(corrected_deadline, self.now), event.ends_ms())
 
         return self._move_deadlines(registration, corrected)
 

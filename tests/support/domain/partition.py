@@ -159,17 +159,20 @@ class Partition:
         # `CreateEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **options)
         person = person or f"person-{self.asked}"
-        box = dummy_payload(envelope.id, form_version)
-        envelope.body = body = Register(person, box, categories or ("std",), form_version, access_code)
+        payload = dummy_payload(envelope.id, form_version)
+        envelope.body = body = Register(person, payload, categories or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
         body.visit, body.invitation, body.origin, body.verifiable = visit, invitation, origin, verifiable
         body.spots = spots
         if addons:
             body.addons = tuple(ChosenAddOn(seat, key) for seat, key in addons)
         if guests:
-            boxes = [dummy_payload(f"{envelope.id}-{number}", form_version) for number in range(len(guests))]
+            guest_payloads = [
+                dummy_payload(f"{envelope.id}-{number}", form_version) for number in range(len(guests))
+            ]
             body.guests = tuple(
-                None if guest is None else Guest(guest, box) for guest, box in zip(guests, boxes, strict=True)
+                None if guest is None else Guest(guest, payload)
+                for guest, payload in zip(guests, guest_payloads, strict=True)
             )
         return self.judge(envelope)
 

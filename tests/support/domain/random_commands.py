@@ -334,7 +334,7 @@ def _plain_intent(name: str, random: Random) -> Intent:
 
 
 def _register_arguments(random: Random, *, oddly: bool) -> dict[str, Any]:
-    """Return arguments for `register`. With `oddly`, tickets and form version may be invalid."""
+    """Return arguments for `register`. With `maybe_invalid`, tickets and form version may be invalid."""
     known = [*CATEGORIES, "std", "std", "veg"]
     categories = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
     if oddly:
@@ -473,8 +473,8 @@ class CommandGenerator:
             return envelope
         registration = self.partition.registration(getattr(envelope.body, "registration", ""))
         tickets = [ticket for ticket in registration.seats if ticket.addon is UNSET]
-        seat = tickets[ticket % len(tickets)]
-        return replace(envelope, seat=seat.number, holder=seat.holder)
+        linked_ticket = tickets[ticket % len(tickets)]
+        return replace(envelope, seat=linked_ticket.number, holder=linked_ticket.holder)
 
     def register(
         self,
@@ -490,14 +490,14 @@ class CommandGenerator:
         prices: tuple[int | None, ...] | UnsetType = UNSET,
     ) -> Envelope:
         envelope = self._about_event(event, commands.OpenEvent(), by)
-        box = dummy_payload(envelope.id, form)
+        payload = dummy_payload(envelope.id, form)
         if isinstance(code, int):
             spec = self._event(event).spec
-            numbers = [f"{batch.batch}/{number}" for batch in spec.code_batches for number in (0, 1, 9)]
-            names = [*(known.hash for known in spec.access_codes), *numbers]
+            batch_codes = [f"{batch.batch}/{number}" for batch in spec.code_batches for number in (0, 1, 9)]
+            names = [*(known.hash for known in spec.access_codes), *batch_codes]
             code = names[code % len(names)] if names else None
         body = commands.Register(
-            f"person-{who}", box, tuple(categories), form, code, payment=payment, prices=prices
+            f"person-{who}", payload, tuple(categories), form, code, payment=payment, prices=prices
         )
         if addons:
             body.addons = tuple(commands.ChosenAddOn(seat, key) for seat, key in addons)
@@ -505,7 +505,7 @@ class CommandGenerator:
             body.guests = tuple(
                 None
                 if guest is None
-                else commands.Guest(f"person-{guest}", replace(box, key_id=f"{box.key_id}-{number}"))
+                else commands.Guest(f"person-{guest}", replace(payload, key_id=f"{payload.key_id}-{number}"))
                 for number, guest in enumerate(guests)
             )
         return replace(envelope, body=body)
@@ -531,7 +531,7 @@ class CommandGenerator:
                 registration.id, registration.person, round(price * share) or 100, "bank"
             )
 
-        return self._about(which, by, 0, paid, _owes)
+        return self._about(which, by, stale=0, body=paid, preferred=_owes)
 
     def confirm(self, which: int, by: Actor, stale: int, ref: str | None) -> Envelope | None:
         """Confirm a hold."""
@@ -549,7 +549,7 @@ class CommandGenerator:
                 else commands.Decline(registration.id, registration.person)
             )
 
-        return self._about(which, Actor.ORGANIZER, 0, answer, _has_applied)
+        return self._about(which, Actor.ORGANIZER, stale=0, body=answer, preferred=_has_applied)
 
     def extend(self, which: int, by: Actor, stale: int, ttl_s: int) -> Envelope | None:
         """Extend a hold."""
@@ -613,9 +613,10 @@ class CommandGenerator:
         if envelope is None:
             return None
         registration = self._registration(which)
-        box = dummy_payload(envelope.id)
+        payload = dummy_payload(envelope.id)
         return replace(
-            envelope, body=commands.Transfer(registration.id, f"person-{who}", box, _seat(registration, seat))
+            envelope,
+            body=commands.Transfer(registration.id, f"person-{who}", payload, _seat(registration, seat)),
         )
 
     def answer(self, which: int, form: int, by: Actor, stale: int) -> Envelope | None:
@@ -624,8 +625,10 @@ class CommandGenerator:
         if envelope is None:
             return None
         registration = self._registration(which)
-        box = dummy_payload(envelope.id, form)
-        return replace(envelope, body=commands.ChangeAnswers(registration.id, registration.person, box, form))
+        payload = dummy_payload(envelope.id, form)
+        return replace(
+            envelope, body=commands.ChangeAnswers(registration.id, registration.person, payload, form)
+        )
 
     def check_in(self, which: int, seat: int, stale: int, undo: bool, ago_s: int | None) -> Envelope | None:
         if not self._registrations():
@@ -699,7 +702,7 @@ class CommandGenerator:
     def trespass(self, which: int) -> Envelope | None:
         """Cancel a registration as an organizer who does not own it."""
         envelope = self._about(
-            which, Actor.ORGANIZER, 0, lambda registration: commands.Cancel(registration.id)
+            which, Actor.ORGANIZER, stale=0, body=lambda registration: commands.Cancel(registration.id)
         )
         return envelope and replace(envelope, organizer="org_2")
 
@@ -761,9 +764,9 @@ def _is_active(registration: Registration) -> bool:
     return registration.status in ACTIVE
 
 
-def _seat(registration: Registration, seat: int | None) -> int | None:
+def _seat(registration: Registration, index: int | None) -> int | None:
     """Return the ticket number at an index. One index past the end gives a foreign number."""
-    if seat is None:
+    if index is None:
         return None
     numbers = [ticket.number for ticket in registration.seats]
-    return (*numbers, numbers[-1] + 1)[seat % (len(numbers) + 1)]
+    return (*numbers, numbers[-1] + 1)[index % (len(numbers) + 1)]

@@ -13,7 +13,6 @@ from veltrix.domain.statement import statement_of
 REFUND_STEPS = (RefundStep(30 * 24, percent=100), RefundStep(7 * 24, percent=50))
 """The refund terms: hours before the event's start, and the percentage refunded until then."""
 DAY_S = 86_400
-# The ids of a first and a later payment.
 PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
@@ -48,7 +47,7 @@ def statement(partition, registration):
 
 
 def automatic_refunds(partition, registration):
-    """Return the amounts that are refunded automatically to the payments `PAY` and `LATER`."""
+    """Return the amounts that are refunded automatically to the first and the later payment."""
     lines = {line.payment.id: line.automatic_minor for line in statement(partition, registration).payments}
     return [lines.get(payment, 0) for payment in (PAY, LATER)]
 

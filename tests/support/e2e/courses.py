@@ -48,7 +48,7 @@ async def create_course(platform: ServerProcess, key: str) -> Course:
         )
         payments_path = f"/v1/registrations/{visit_pass['registration']['id']}/payments"
         _checked_json(await client.post(payments_path, json={"amount_minor": 3000}))
-        await _book_visit(http, visit_pass["link"], dates[0]["event"], 902)
+        await _book_visit(http, visit_pass["link"], dates[0]["event"], key_number=902)
         series_now = _checked_json(await client.get(f"/v1/series/{series}"))
         dates = _checked_json(await client.get(f"/v1/series/{series}/dates"))["items"]
     return Course(series_now, dates, [date["link"] for date in booking["dates"]], visit_pass["link"])
@@ -61,7 +61,7 @@ async def assert_course_works(course: Course, client: httpx.AsyncClient, http: h
     assert _checked_json(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
     booking = _checked_json(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
     assert [date["link"] for date in booking["dates"]] == course.links
-    await _book_visit(http, course.card, course.dates[2]["event"], 903)
+    await _book_visit(http, course.card, course.dates[2]["event"], key_number=903)
     assert _checked_json(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
     path = f"/v1/registrations/{course.links[0]}/dates/cancel"
     cancelled = _checked_json(await http.post(path, headers={"idempotency-key": key_of(904)}))

@@ -65,15 +65,15 @@ class Entrants:
         """Wait until entries have closed and the list is published, and return the proof."""
         return await self._proof_when(lambda proof: proof["published_at"] is not None)
 
-    async def check_results(self, closed: dict[str, Any]) -> None:
-        """Wait for the draw, and assert that results and mails match a proof that extends `closed`."""
+    async def check_results(self, closing_proof: dict[str, Any]) -> None:
+        """Wait for the draw, and assert that results and mails match a proof that extends `closing_proof`."""
         proof = await self._proof_when(lambda proof: proof["phase"] == "done")
-        assert closed["secret"] is None
-        assert proof == closed | {
+        assert closing_proof["secret"] is None
+        assert proof == closing_proof | {
             "phase": "done",
             "secret": proof["secret"],
             "results_hash": proof["results_hash"],
-            "signature": sign(closed["round"]),
+            "signature": sign(closing_proof["round"]),
         }
         emails, results = {}, {}
         for email, link in self._links.items():
@@ -86,16 +86,17 @@ class Entrants:
                 registration["version"],
             )
         # Rebuild the published list of entries, from which the order of the draw is computed.
-        file = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
+        entry_list = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
             sorted(f"{entry_id(id_)} 1\n" for id_ in emails)
         )
-        assert (await self._request("GET", f"{self._event_path}/draw/entries")).text == file
-        order = [
-            emails[identity] for identity in expected_order(emails, file, proof["secret"], proof["signature"])
+        assert (await self._request("GET", f"{self._event_path}/draw/entries")).text == entry_list
+        drawn_emails = [
+            emails[registration_id]
+            for registration_id in expected_order(emails, entry_list, proof["secret"], proof["signature"])
         ]
-        winners, others = order[:SEATS], order[SEATS:]
+        winners, others = drawn_emails[:SEATS], drawn_emails[SEATS:]
         version = 3  # requested, confirmed, and decided once
-        assert [results[email] for email in order] == [
+        assert [results[email] for email in drawn_emails] == [
             *((1 + index, "confirmed", None, version) for index in range(len(winners))),
             *((1 + SEATS + index, "waitlisted", index, version) for index in range(len(others))),
         ]

@@ -1,4 +1,7 @@
-"""Creates sample data for special kinds of admission: courses, slots, seats, invitations and draws."""
+"""Creates sample data for special kinds of admission: courses, slots, seats, invitations and draws.
+
+The first argument of a request names the caller: an organizer such as "acme", or "" for the public.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Creates a sample conference with questions, add-ons, codes, payments, transfers, check-ins and messages.
 
 The first argument of a `RemotePlatform` request names the caller: "acme" is the organizer, and "" is the
-public. `read_later` and `example` record paths and parameters with which tests read the data back.
+public. `read_later` and `record_example` record paths and parameters with which tests read the data back.
 """
 
 from __future__ import annotations
@@ -210,9 +210,9 @@ async def conference(platform: RemotePlatform) -> str:
     await create_team(platform, event)
     ben = await _payments(platform, event)
     await _bank_problems(platform)
-    door = await _codes(platform, event)
-    await _changes(platform, event, ben, door)
-    await _at_the_door(platform, event, door)
+    dora = await _codes(platform, event)
+    await _changes(platform, event, ben, dora)
+    await _at_the_door(platform, event, dora)
     await _messages(platform, event)
     await _invitations(platform, event)
     await _jobs(platform, event)
@@ -373,23 +373,23 @@ async def _codes(platform: RemotePlatform, event: str) -> dict[str, Any]:
 
 async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], dora: dict[str, Any]) -> None:
     """Offer, transfer and upgrade tickets, add notes, and erase a person."""
-    seats = [{"seat": item["seats"][0]["number"]} for item in (ben, dora)]
+    ticket_selections = [{"seat": item["seats"][0]["number"]} for item in (ben, dora)]
     offers = [
         (await platform.act(item["link"], "offers", seat))["offer"]
-        for item, seat in zip((ben, dora), seats, strict=True)
+        for item, seat in zip((ben, dora), ticket_selections, strict=True)
     ]
     nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ORDER_ANSWERS}
     await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
     giver = await platform.guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
     tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ORDER_ANSWERS}
     await platform.act(giver["link"], "transfer", tess | {"seat": giver["seats"][1]["number"]})
-    moved = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
-    upgrade = {"seat": moved["seats"][0]["number"], "category": "vip"}
-    await platform.act(moved["id"], "move", upgrade, who="acme")
+    upgraded = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
+    upgrade = {"seat": upgraded["seats"][0]["number"], "category": "vip"}
+    await platform.act(upgraded["id"], "move", upgrade, who="acme")
     change = {"contact": {"name": "Mo Renamed"}, "answers": {"wishes": None, "firm": "New & Co"}}
-    await platform.api("", "PATCH", f"/v1/registrations/{moved['link']}", change)
+    await platform.api("", "PATCH", f"/v1/registrations/{upgraded['link']}", change)
     note = {"text": "Arrives late.", "add_tags": ["helper", "vip"]}
-    await platform.api("acme", "PATCH", f"/v1/registrations/{moved['id']}/note", note)
+    await platform.api("acme", "PATCH", f"/v1/registrations/{upgraded['id']}/note", note)
     erased = await platform.guest(event, "Erik Erased", "regular", **AT_DOOR)
     await platform.api("acme", "PATCH", f"/v1/registrations/{erased['id']}/note", {"text": "Erik called."})
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erik@example.org"})
@@ -424,7 +424,7 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
     tickets = (await platform.api("door", "GET", f"{base}/check-ins"))["tickets"]
     holder = next(item["holder"] for item in tickets if item["seat"] == seat)
     scan = {"seat": seat, "holder": holder, "registration": guest["id"], "offline": True}
-    for name, result in {"Tom": "in", "Tina": "used", "Tim": ""}.items():
+    for name, expected_result in {"Tom": "in", "Tina": "used", "Tim": ""}.items():
         phone = platform.browser()
         await phone.open(link[link.index("/door/") :])
         page = await send(phone, {"name": name})
@@ -432,16 +432,16 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
         if name == "Tom":
             platform.cookies["phone"] = cookies_of(phone)
             await _box_office(platform, event, phone)
-        if result:
+        if expected_result:
             now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-            sent = {"scans": [scan | {"scan_id": f"off-{name}", "scanned_at": now}]}
+            upload = {"scans": [scan | {"scan_id": f"off-{name}", "scanned_at": now}]}
             response = await phone.client.post(
-                f"/door/{event}/scans", json=sent, headers={"x-door": config["csrf"]}
+                f"/door/{event}/scans", json=upload, headers={"x-door": config["csrf"]}
             )
-            assert response.json()["results"][0]["result"] == result, response.text
+            assert response.json()["results"][0]["result"] == expected_result, response.text
     devices = (await platform.api("acme", "GET", f"{base}/doors"))["devices"]
-    (locked,) = [item["id"] for item in devices if item["name"] == "Tim"]
-    await platform.api("acme", "DELETE", f"{base}/doors/{locked}")
+    (revoked_device,) = [item["id"] for item in devices if item["name"] == "Tim"]
+    await platform.api("acme", "DELETE", f"{base}/doors/{revoked_device}")
     platform.read_later("phone", f"/door/{event}/tickets", f"/door/{event}/settings")
     platform.read_later("phone", f"/door/{event}", has=["Dev Days"])
     platform.read_later("", link[link.index("/door/") :], f"/t/{config['short']}/{first}", has=["Dev Days"])

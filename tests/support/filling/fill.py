@@ -1,7 +1,7 @@
 """Fills a platform with sample data for its features, and lists the requests that read the data back.
 
 The first argument of a `RemotePlatform` request names the caller: an organizer such as "acme", a team member
-such as "owner", or "" for the public. `read_later` and `example` record the requests.
+such as "owner", or "" for the public. `read_later` and `record_example` record the requests.
 """
 
 from __future__ import annotations
@@ -211,8 +211,8 @@ async def _wait_for_draw(platform: RemotePlatform, event: str) -> None:
 
 async def _holds(platform: RemotePlatform) -> dict[str, str]:
     """Create holds (temporary reservations) that are confirmed, released, extended or left to expire."""
-    lasting = {"ttl_s": 7_776_000, "registrant_may_confirm": True}
-    event = await platform.event("acme", "holds", holds=lasting, title="Holds", seats_per_registration=5)
+    long_holds = {"ttl_s": 7_776_000, "registrant_may_confirm": True}
+    event = await platform.event("acme", "holds", holds=long_holds, title="Holds", seats_per_registration=5)
     lea, max_, nina, otis = [
         await platform.guest(event, f"{name} Hold", "seat", "seat") for name in ("Lea", "Max", "Nina", "Otis")
     ]
@@ -262,9 +262,9 @@ async def _mails(platform: RemotePlatform) -> None:
 
     await platform.until(sent)
     texts = [text.replace("\r", "").replace("\n ", "") for text in platform.mails().values()]
-    message = conference_notices()[0]
-    returned = BOUNCE_MAIL.format(id=message).replace("\n", "\r\n").encode()
-    await platform.api("acme", "POST", "/v1/bounces", content=returned, content_type="message/rfc822")
+    message_id = conference_notices()[0]
+    bounce = BOUNCE_MAIL.format(id=message_id).replace("\n", "\r\n").encode()
+    await platform.api("acme", "POST", "/v1/bounces", content=bounce, content_type="message/rfc822")
     links = [link for text in texts for link in re.findall(r"List-Unsubscribe: <([^>]+)>", text)]
     form = {"content": b"List-Unsubscribe=One-Click", "content_type": "application/x-www-form-urlencoded"}
     await platform.api("", "POST", urlsplit(links[0]).path, **form)

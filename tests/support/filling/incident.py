@@ -173,9 +173,9 @@ class Incident:
             f"Row {number},row{number}@\n" for number in range(limits.JOB_REPORT_ROWS + 1)
         )
         upload = await self._api("POST", self._path("uploads"), content=rows, content_type="text/csv")
-        chosen = {"columns": {"A": "name", "B": "email"}, "category": "seat"}
+        column_mapping = {"columns": {"A": "name", "B": "email"}, "category": "seat"}
         await self.platform.job(
-            MERCHANT, await self._api("POST", self._path(f"uploads/{upload['id']}/import"), chosen)
+            MERCHANT, await self._api("POST", self._path(f"uploads/{upload['id']}/import"), column_mapping)
         )
 
     async def _exceed_mailbox_limit(self) -> None:

@@ -81,9 +81,17 @@ async def _passkey(browser: Browser, url: str) -> None:
     key, credential = ec.generate_private_key(ec.SECP256R1()), secrets.token_bytes(16)
     point = key.public_key().public_numbers()
     x, y = (number.to_bytes(32, "big") for number in (point.x, point.y))
-    public = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})  # COSE key: EC2, ES256, P-256
-    site, flags = hashlib.sha256(b"localhost").digest(), b"\x45"
-    auth_data = site + flags + struct.pack(">I", 1) + bytes(16) + struct.pack(">H", 16) + credential + public
+    public_key = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})  # COSE key: EC2, ES256, P-256
+    rp_id_hash, flags = hashlib.sha256(b"localhost").digest(), b"\x45"  # user present and verified; has key
+    auth_data = (
+        rp_id_hash
+        + flags
+        + struct.pack(">I", 1)
+        + bytes(16)
+        + struct.pack(">H", 16)
+        + credential
+        + public_key
+    )
     client = {"type": "webauthn.create", "challenge": options["challenge"], "origin": url}
     attestation = cbor2.dumps({"fmt": "none", "attStmt": {}, "authData": auth_data})
     response = {
@@ -131,13 +139,13 @@ async def _mail_texts(platform: RemotePlatform) -> None:
 
 async def _webhooks(platform: RemotePlatform) -> list[str]:
     """Create a plain endpoint, one with all options, and one that responds with 410 Gone."""
-    outside = platform.outside
+    external_url = platform.outside
     kinds = ["registration.confirmed", "registration.cancelled"]
     options = {"ordered": True, "on_unknown": "hold", "rate_per_s": 50, "scheme": "v2a", "kinds": kinds}
     endpoints = [
-        {"url": f"{outside}/hooks", "description": "The CRM"},
-        {"url": f"{outside}/hooks", **options},
-        {"url": f"{outside}/gone", "kinds": ["event.opened"], "scheme": "v1a"},
+        {"url": f"{external_url}/hooks", "description": "The CRM"},
+        {"url": f"{external_url}/hooks", **options},
+        {"url": f"{external_url}/gone", "kinds": ["event.opened"], "scheme": "v1a"},
     ]
     ids = [
         (await platform.api("acme", "POST", "/v1/endpoints", body))["endpoint"]["id"] for body in endpoints

@@ -48,7 +48,7 @@ class RemotePlatform:
 
     - `connect` creates an HTTP client with the given default headers.
     - `public_url` is the platform's base URL in links.
-    - `outside` is the address of `ExternalServices`.
+    - `external_url` is the address of `ExternalServices`.
     - `later` advances the platform's time by a number of seconds.
     - `mails` returns the text of each sent mail by its notification id.
     - `keys` are API keys by their user's name. The organizers `acme` and `beta` start with keys that allow

@@ -23,9 +23,11 @@ ACCOUNT = InvoiceBankAccount("Harbour", "DE02 1203 0000 0000 2020 51", "BYLADEM1
 def any_line(random, number, rate):
     """Return a random invoice line: tickets at one price, or their cancellation fee."""
     # Each line gets its own range of up to 50 ticket numbers.
-    seats = tuple(range(number * 50, number * 50 + random.choice([1, 1, 2, 5, 50])))
+    ticket_numbers = tuple(range(number * 50, number * 50 + random.choice([1, 1, 2, 5, 50])))
     price_minor = random.choice([0, 1, 333, 9_999, 14_900, random.randrange(10**7)])
-    return InvoiceLine(f"Ticket {number}", "std", seats, price_minor, rate, kept=random.choice([True, UNSET]))
+    return InvoiceLine(
+        f"Ticket {number}", "std", ticket_numbers, price_minor, rate, kept=random.choice([True, UNSET])
+    )
 
 
 def any_invoice(random, currency=""):

@@ -95,9 +95,9 @@ class FakeServer:
     def taken(self) -> Counter[str]:
         """Return the number of confirmed seats in each pool."""
         taken: Counter[str] = Counter()
-        for party in self.parties.values():
-            if party.status == "confirmed":
-                taken.update(party.need)
+        for registration in self.parties.values():
+            if registration.status == "confirmed":
+                taken.update(registration.need)
         return taken
 
     def fits(self, need: Counter[str]) -> bool:
@@ -112,8 +112,10 @@ class FakeServer:
 
     def waiting(self) -> list[FakeRegistration]:
         """Return the waitlisted registrations in arrival order."""
-        parties = [party for party in self.parties.values() if party.status == "waitlisted"]
-        return sorted(parties, key=lambda party: party.offset)
+        registrations = [
+            registration for registration in self.parties.values() if registration.status == "waitlisted"
+        ]
+        return sorted(registrations, key=lambda registration: registration.offset)
 
     def offset(self) -> int:
         """Return the log offset of the next command."""
@@ -160,26 +162,28 @@ class FakeServer:
             )
             seats.append({"number": number, "category": seat["category"], "status": "active"})
             self.next_seat += 1
-        party = FakeRegistration(f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need)
-        response = self.accepted(party, offset)
+        registration = FakeRegistration(
+            f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need
+        )
+        response = self.accepted(registration, offset)
         if not self.triggers("lose"):
-            self.parties[party.id] = party
+            self.parties[registration.id] = registration
         if self.triggers("swap_name"):
-            party.name = "Somebody Else"
+            registration.name = "Somebody Else"
         return 201, response
 
-    def accepted(self, party: FakeRegistration, offset: int) -> Json:
+    def accepted(self, registration: FakeRegistration, offset: int) -> Json:
         """Return the response body for an accepted command."""
         return {
             "registration": {
-                "id": party.id,
+                "id": registration.id,
                 "event": self.spec["id"],
-                "status": party.status,
-                "arrival": f"0.{party.offset}",
-                "seats": party.seats,
+                "status": registration.status,
+                "arrival": f"0.{registration.offset}",
+                "seats": registration.seats,
                 "version": 1,
             },
-            "link": f"r1{party.id[4:]}",
+            "link": f"r1{registration.id[4:]}",
             "decision": {"partition": 0, "offset": offset},
         }
 
@@ -192,23 +196,32 @@ class FakeServer:
     def cancel(self, link: str) -> tuple[int, Json]:
         """Cancel a registration and promote from the waitlist."""
         offset = self.offset()
-        party = self.parties.get("reg_" + link[2:])
-        if party is None:
+        registration = self.parties.get("reg_" + link[2:])
+        if registration is None:
             return self.refused("unknown_registration", offset)
         response = self.accepted(
-            FakeRegistration(party.id, party.offset, "cancelled", "", "", party.seats, party.need), offset
+            FakeRegistration(
+                registration.id,
+                registration.offset,
+                "cancelled",
+                "",
+                "",
+                registration.seats,
+                registration.need,
+            ),
+            offset,
         )
         if not self.faults.forget_cancel:
-            party.status = "cancelled"
+            registration.status = "cancelled"
         self.promote()
         return 200, response
 
     def promote(self) -> None:
         """Confirm the waitlisted registrations that fit."""
         waiting = self.waiting()
-        for party in reversed(waiting) if self.faults.wrong_promotion else waiting:
-            if self.fits(party.need):
-                party.status = "confirmed"
+        for registration in reversed(waiting) if self.faults.wrong_promotion else waiting:
+            if self.fits(registration.need):
+                registration.status = "confirmed"
 
     def post(self, path: str, headers: Json, body: Json) -> tuple[int, Json]:
         """Handle a command, or replay the stored response for its idempotency key."""
@@ -216,8 +229,8 @@ class FakeServer:
         if "contact" in body:
             self.locales.add(body["contact"]["locale"])
         if key in self.answers and not (path.endswith("registrations") and self.triggers("double_duplicate")):
-            before, status, response = self.answers[key]
-            if before != fingerprint and not self.faults.accept_other_body:
+            stored_fingerprint, status, response = self.answers[key]
+            if stored_fingerprint != fingerprint and not self.faults.accept_other_body:
                 return 422, {"type": "urn:veltrix:problem:key_reused", "title": "key reused", "status": 422}
             if self.faults.other_answer_on_retry and "registration" in response:
                 response = {**response, "registration": {**response["registration"], "status": "held"}}
@@ -233,13 +246,13 @@ class FakeServer:
         """Return all registrations as newline-delimited JSON."""
         rows = [
             {
-                "id": party.id,
-                "arrival": f"0.{party.offset}",
-                "status": party.status,
-                "seats": party.seats,
-                "contact": {"name": party.name, "email": party.email},
+                "id": registration.id,
+                "arrival": f"0.{registration.offset}",
+                "status": registration.status,
+                "seats": registration.seats,
+                "contact": {"name": registration.name, "email": registration.email},
             }
-            for party in sorted(self.parties.values(), key=lambda party: party.offset)
+            for registration in sorted(self.parties.values(), key=lambda registration: registration.offset)
         ]
         return b"".join(json.dumps(row).encode() + b"\n" for row in rows)
 

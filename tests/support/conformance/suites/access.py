@@ -1,7 +1,6 @@
 """Conformance tests for `Access`, the store of hashed API keys.
 
-The `access` fixture runs a test against every implementation, and `lasting_access` against the persistent
-ones.
+The `access` fixture runs a test against every implementation.
 """
 
 from __future__ import annotations
@@ -38,7 +37,11 @@ async def test_duplicate_api_key_id_is_rejected(access: AdapterUnderTest[Access]
 
 
 async def test_api_keys_are_listed_by_organizer_and_creation_time(access: AdapterUnderTest[Access]):
-    for key in (api_key("d", "org_2", 1), api_key("c", "org_1", 5), api_key("b", "org_1", 2)):
+    for key in (
+        api_key("d", "org_2", created_ms=1),
+        api_key("c", "org_1", created_ms=5),
+        api_key("b", "org_1", created_ms=2),
+    ):
         await access.adapter.add(key)
     assert [key.id for key in await access.adapter.keys()] == ["b", "c", "d"]
 

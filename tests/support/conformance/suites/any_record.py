@@ -62,7 +62,7 @@ class SampleLog:
     def __init__(self, rules: int) -> None:
         self.partition = Partition()
         self.partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)
-        spec = event_spec(2, waitlist=Waitlist(5), holds=Holds(600), one_per_email=True)
+        spec = event_spec(2, waitlist=Waitlist(5), holds=Holds(ttl_s=600), one_per_email=True)
         self.event = self.partition.create(spec)
         self.registration = self.partition.registered(self.event, person="ann")
         self.partition.registered(self.event, person="bob")
@@ -92,7 +92,9 @@ class SampleLog:
         """Wrap an organizer's command in an envelope whose command id is derived from `name`."""
         event_id = "" if isinstance(body, commands.CreateEvent | commands.AdoptRules) else event or self.event
         now_ms = self.partition.now_ms
-        return Envelope(command_id([name]), ORGANIZER, event_id, body, Actor.ORGANIZER, now_ms, "f")
+        return Envelope(
+            command_id([name]), ORGANIZER, event_id, body, Actor.ORGANIZER, now_ms, fingerprint="f"
+        )
 
     def final_records(self) -> list[bytes]:
         """Return records that create another event and register for it, which must always succeed."""
@@ -117,16 +119,16 @@ def paths_of(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]
         yield from paths_of(child, (*path, key))
 
 
-def replace_values_of_type(value: Any, kinds: type, new: Any) -> Any:
-    """Replace every value of type `kinds` in a command, except under `PRESERVED_KEYS`."""
+def replace_values_of_type(value: Any, value_type: type, replacement: Any) -> Any:
+    """Replace every value of `value_type` in a command, except under `PRESERVED_KEYS`."""
     if isinstance(value, dict):
         return {
-            key: child if key in PRESERVED_KEYS else replace_values_of_type(child, kinds, new)
+            key: child if key in PRESERVED_KEYS else replace_values_of_type(child, value_type, replacement)
             for key, child in value.items()
         }
     if isinstance(value, list):
-        return [replace_values_of_type(child, kinds, new) for child in value]
-    return new if type(value) is kinds else value
+        return [replace_values_of_type(child, value_type, replacement) for child in value]
+    return replacement if type(value) is value_type else value
 
 
 PRESERVED_KEYS = frozenset(
@@ -158,29 +160,29 @@ class CommitWatcher(NullMetrics):
             self.all.set()
 
 
-async def decide(ledger: WholeLedger, clock: ManualClock, values: Sequence[bytes]) -> None:
+async def decide(ledger: WholeLedger, clock: ManualClock, records: Sequence[bytes]) -> None:
     """Process the records, and assert that all are decided and published and that a replay agrees."""
-    log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), CommitWatcher(len(values))
-    for value in values:
+    log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), CommitWatcher(len(records))
+    for value in records:
         await log.append(0, Record(value))
     grant = await coordinator.acquire("partition/0")
     relay = Relay(0, grant, ledger, MemoryFeed(), MemoryVault(), clock, metrics)
     processor = Processor(0, grant, log, ledger, MemoryReplies(), relay, clock, metrics)
     running = asyncio.create_task(processor.run())
-    reached = asyncio.create_task(metrics.all.wait())
+    all_decided = asyncio.create_task(metrics.all.wait())
     async with asyncio.timeout(60):
-        await asyncio.wait({running, reached}, return_when=asyncio.FIRST_COMPLETED)
-        reached.cancel()
+        await asyncio.wait({running, all_decided}, return_when=asyncio.FIRST_COMPLETED)
+        all_decided.cancel()
         processor.stop()
         await running
         relay.stop()
         await relay.run()
     head = await ledger.head(0)
     assert head is not None
-    assert (head.next_offset, head.relayed_seq) == (len(values), head.next_seq - 1)
+    assert (head.next_offset, head.relayed_seq) == (len(records), head.next_seq - 1)
     replay = Replay(await ledger.quarantined(0))
     replay.log = log.identity
-    await replay.decide(await log.read(0, 0, len(values), 0))
+    await replay.decide(await log.read(0, offset=0, max_records=len(records), wait_s=0))
     assert [row async for row in ledger.rows()] == await replay.rows()
 
 
@@ -205,20 +207,20 @@ def test_records_with_arbitrary_field_values_are_decided(
     open_ledger: Opener, rules: int, data: st.DataObject
 ):
     sample_log = SampleLog(rules)
-    values = sample_log.values
+    records = sample_log.values
     for number in range(data.draw(st.integers(1, 4))):
         command = sample_log.command(data.draw(st.sampled_from(sorted(KINDS))), number)
         for _ in range(data.draw(st.integers(1, 3))):
             path = data.draw(st.sampled_from(list(paths_of(command))))
             command = replace_value_at(command, path, data.draw(arbitrary_json_values))
-        values.append(json.dumps(command).encode())
-    values += sample_log.final_records()
+        records.append(json.dumps(command).encode())
+    records += sample_log.final_records()
 
     async def check(directory: Path) -> None:
         clock = ManualClock()
         ledger = await open_ledger(directory, clock=clock)
         try:
-            await decide(ledger, clock, values)
+            await decide(ledger, clock, records)
             decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
             assert decision is not None
             assert decision.outcome is Outcome.ACCEPTED
@@ -271,37 +273,39 @@ async def test_extreme_values_in_all_fields_are_decided(
 
 
 async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger: Opener, tmp_path: Path):
-    clock, values = ManualClock(), SampleLog(1).values
+    clock, records = ManualClock(), SampleLog(rules=1).values
     log = MemoryLog(clock=clock)
-    for value in values:
+    for value in records:
         await log.append(0, Record(value))
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
         with pytest.raises(Rejected, match="never had an owner"):
-            await skip_record(log, ledger, 0, 0, "")
+            await skip_record(log, ledger, partition=0, offset=0, reason="")
         head = await ledger.take_over(0, Term(epoch=1, revision=1), "owner", log.identity)
         with pytest.raises(Rejected, match="record 1 is not the next one: partition 0 is at record 0"):
-            await skip_record(log, ledger, 0, 1, "")
+            await skip_record(log, ledger, partition=0, offset=1, reason="")
         for offset in range(2):
-            decision = await skip_record(log, ledger, 0, offset, "it kills the server")
+            decision = await skip_record(
+                log, ledger, partition=0, offset=offset, reason="it kills the server"
+            )
             assert (decision.outcome, decision.offset) == (Outcome.QUARANTINED, offset)
         assert await ledger.quarantined(0) == dict.fromkeys(
             (0, 1), "skipped by an operator: it kills the server"
         )
         with pytest.raises(Rejected, match="record 1 is decided already"):
-            await skip_record(log, ledger, 0, 1, "")
+            await skip_record(log, ledger, partition=0, offset=1, reason="")
         stale_owner = Replay()
         stale_owner.log = log.identity
-        [outcome] = await stale_owner.decide(await log.read(0, 0, 1, 0))
+        [outcome] = await stale_owner.decide(await log.read(0, offset=0, max_records=1, wait_s=0))
         with pytest.raises(Fenced):
             await ledger.commit(replace(outcome.changes, term=head.term))
-        for offset in range(2, len(values)):
-            await skip_record(log, ledger, 0, offset, "")
+        for offset in range(2, len(records)):
+            await skip_record(log, ledger, partition=0, offset=offset, reason="")
         with pytest.raises(Rejected, match="has decided everything"):
-            await skip_record(log, ledger, 0, len(values), "")
+            await skip_record(log, ledger, partition=0, offset=len(records), reason="")
         replay = Replay(await ledger.quarantined(0))
         replay.log = log.identity
-        await replay.decide(await log.read(0, 0, len(values), 0))
+        await replay.decide(await log.read(0, offset=0, max_records=len(records), wait_s=0))
         assert [row async for row in ledger.rows()] == await replay.rows()
     finally:
         await ledger.close()

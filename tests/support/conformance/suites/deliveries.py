@@ -2,11 +2,10 @@
 
 A notice is a queued mail or webhook, which a worker claims under a lease. A target is a webhook endpoint or a
 mail server, with its circuit breaker. A held notice waits for an operator to release or drop it. An admin
-action is a queued instruction, such as "send again", and `NoticeFilter` is a search filter.
+action is a queued instruction, such as "send again".
 
-`mail(seq)` and `hook(seq)` build numbered notices, and `plan` stores them. `result(claim, status, at_ms,
-next_ms, outcome)` describes an attempt that took 20 ms and has the detail "said so". Without an outcome, the
-notice was requeued untried.
+`mail(seq)` and `webhook_notice(seq)` build numbered notices. `attempt_result` describes an attempt that took
+20 ms and has the detail "said so". Without an outcome, the notice was requeued untried.
 """
 
 from __future__ import annotations
@@ -47,10 +46,10 @@ from veltrix.ports.notification.notices import (
 
 
 async def claim(
-    store: WholeNotices, now_ms: int = 1_000, allowed: ConcurrencyLimits = AMPLE_LIMITS
+    store: WholeNotices, now_ms: int = 1_000, concurrency_limits: ConcurrencyLimits = AMPLE_LIMITS
 ) -> list[Claimed]:
     """Claim all notices that are due."""
-    return await store.claim(now_ms, 100, LEASE_MS, allowed)
+    return await store.claim(now_ms, 100, LEASE_MS, concurrency_limits)
 
 
 async def claim_and_finish(
@@ -58,7 +57,9 @@ async def claim_and_finish(
 ) -> list[int]:
     """Claim all due notices, finish them with `status`, and return their sequence numbers."""
     claimed = await claim(store, now_ms)
-    await store.finish([result(lease, status, now_ms, None, Sent.ACCEPTED) for lease in claimed])
+    await store.finish(
+        [result(lease, status, now_ms, next_ms=None, outcome=Sent.ACCEPTED) for lease in claimed]
+    )
     return [lease.notice.seq for lease in claimed]
 
 
@@ -67,11 +68,15 @@ async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
 ):
     await plan(deliveries.adapter, mail(1))
     (first,) = await claim(deliveries.adapter)
-    await deliveries.adapter.finish([result(first, NoticeStatus.PENDING, 1_030, 2_000, Sent.NOT_SENT)])
-    (second,) = await claim(deliveries.adapter, 2_000)
-    await deliveries.adapter.finish([result(second, NoticeStatus.PENDING, 2_010, 3_000)])
-    (third,) = await claim(deliveries.adapter, 3_000)
-    await deliveries.adapter.finish([result(third, NoticeStatus.ACCEPTED, 3_040, None, Sent.ACCEPTED)])
+    await deliveries.adapter.finish(
+        [result(first, NoticeStatus.PENDING, at_ms=1_030, next_ms=2_000, outcome=Sent.NOT_SENT)]
+    )
+    (second,) = await claim(deliveries.adapter, now_ms=2_000)
+    await deliveries.adapter.finish([result(second, NoticeStatus.PENDING, at_ms=2_010, next_ms=3_000)])
+    (third,) = await claim(deliveries.adapter, now_ms=3_000)
+    await deliveries.adapter.finish(
+        [result(third, NoticeStatus.ACCEPTED, at_ms=3_040, next_ms=None, outcome=Sent.ACCEPTED)]
+    )
     assert [lease.attempt for lease in (first, second, third)] == [1, 2, 2]
     rows = await deliveries.adapter.attempts(mail(1).id)
     assert rows == [
@@ -95,7 +100,7 @@ async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
         ),
     ]
     assert rows[0].latency_ms == 20
-    (stored,) = await deliveries.adapter.search(NoticeFilter(ids=(mail(1).id,)), None, 5)
+    (stored,) = await deliveries.adapter.search(NoticeFilter(ids=(mail(1).id,)), before=None, limit=5)
     assert (stored.attempts, stored.status, stored.tried_ms) == (2, NoticeStatus.ACCEPTED, 3_040)
 
 
@@ -104,24 +109,26 @@ async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: Ad
         replace(mail(7), id=f"ntc_{name}", partition=MESSAGE_PARTITION, recipient=name) for name in "abc"
     ]
     action = AdminAction(AdminActionKind.MESSAGE, "org", created_ms=100, seq=1)
-    await deliveries.adapter.carry_out(action, Progress(), 100, [*message_mails, message_mails[0]])
+    await deliveries.adapter.carry_out(
+        action, Progress(), now_ms=100, notices=[*message_mails, message_mails[0]]
+    )
     await plan(deliveries.adapter, mail(1))
     claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
     await deliveries.adapter.finish([result(claimed[0], NoticeStatus.ACCEPTED)])
-    counts = await deliveries.adapter.statuses(MESSAGE_PARTITION, 7)
+    counts = await deliveries.adapter.statuses(MESSAGE_PARTITION, seq=7)
     assert counts == {NoticeStatus.ACCEPTED: 1, NoticeStatus.ATTEMPTING: 1, NoticeStatus.PENDING: 1}
-    assert await deliveries.adapter.statuses(0, 1) == {NoticeStatus.PENDING: 1}
-    assert await deliveries.adapter.statuses(0, 7) == {}
+    assert await deliveries.adapter.statuses(0, seq=1) == {NoticeStatus.PENDING: 1}
+    assert await deliveries.adapter.statuses(0, seq=7) == {}
 
 
 async def test_held_and_pending_notices_record_when_they_were_planned(
     deliveries: AdapterUnderTest[WholeNotices],
 ):
-    await deliveries.adapter.hold(0, 1)
+    await deliveries.adapter.hold(0, upto_seq=1)
     before_ms = time.time() * 1000
     await plan(deliveries.adapter, mail(1), mail(2))
     after_ms = time.time() * 1000
-    stored = await deliveries.adapter.search(NoticeFilter(), None, 5)
+    stored = await deliveries.adapter.search(NoticeFilter(), before=None, limit=5)
     assert len(stored) == 2
     for delivery in stored:
         assert delivery.planned_ms is not None
@@ -134,19 +141,21 @@ async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
     await plan(deliveries.adapter, mail(1), hook(2))
     mail_claim, webhook_claim = await claim(deliveries.adapter)
     holding_limits = ConcurrencyLimits(ConcurrencyLimit(100), {"ep_1": ConcurrencyLimit(100, hold=True)})
-    (retry,) = await claim(deliveries.adapter, 1_000 + LEASE_MS, holding_limits)
+    (retry,) = await claim(deliveries.adapter, now_ms=1_000 + LEASE_MS, concurrency_limits=holding_limits)
     assert (retry.notice.id, retry.attempt) == (mail(1).id, 2)
     assert (
-        await deliveries.adapter.finish([result(mail_claim, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)])
+        await deliveries.adapter.finish(
+            [result(mail_claim, NoticeStatus.ACCEPTED, at_ms=1, next_ms=None, outcome=Sent.ACCEPTED)]
+        )
         == 0
     )
     (row,) = await deliveries.adapter.attempts(mail(1).id)
     assert (row.number, row.started_ms, row.outcome, row.detail) == (1, 1_000, "unknown", LEASE_LOST)
-    (held,) = await deliveries.adapter.search(NoticeFilter(held=True), None, 5)
+    (held,) = await deliveries.adapter.search(NoticeFilter(held=True), before=None, limit=5)
     assert (held.notice.id, held.detail, held.held) == (hook(2).id, HELD_UNKNOWN, True)
     assert (
         await deliveries.adapter.finish(
-            [result(webhook_claim, NoticeStatus.ACCEPTED, 1, None, Sent.ACCEPTED)]
+            [result(webhook_claim, NoticeStatus.ACCEPTED, at_ms=1, next_ms=None, outcome=Sent.ACCEPTED)]
         )
         == 0
     )
@@ -159,24 +168,40 @@ async def test_unknown_attempts_stay_searchable_after_a_successful_retry(
     await plan(deliveries.adapter, mail(1), mail(2), hook(3), hook(4))
     assert await deliveries.adapter.unknown_attempts() == 0
     claims = await claim(deliveries.adapter)
-    await deliveries.adapter.finish([result(claims[0], NoticeStatus.ACCEPTED, 1_010, None, Sent.ACCEPTED)])
-    await deliveries.adapter.finish([result(claims[1], NoticeStatus.UNKNOWN, 1_010, 2_000, Sent.UNKNOWN)])
+    await deliveries.adapter.finish(
+        [result(claims[0], NoticeStatus.ACCEPTED, at_ms=1_010, next_ms=None, outcome=Sent.ACCEPTED)]
+    )
+    await deliveries.adapter.finish(
+        [result(claims[1], NoticeStatus.UNKNOWN, at_ms=1_010, next_ms=2_000, outcome=Sent.UNKNOWN)]
+    )
     assert await claim_and_finish(deliveries.adapter, now_ms=1_000 + LEASE_MS) == [2, 3, 4]
     assert (await deliveries.adapter.counts())[NoticeStatus.ACCEPTED] == 4
     assert await deliveries.adapter.unknown_attempts() == 3
-    stored = await deliveries.adapter.search(NoticeFilter(outcome=Sent.UNKNOWN), None, 10)
+    stored = await deliveries.adapter.search(NoticeFilter(outcome=Sent.UNKNOWN), before=None, limit=10)
     assert [delivery.notice.seq for delivery in stored] == [4, 3, 2]
-    mails = await deliveries.adapter.search(NoticeFilter(outcome=Sent.UNKNOWN, channel="email"), None, 10)
+    mails = await deliveries.adapter.search(
+        NoticeFilter(outcome=Sent.UNKNOWN, channel="email"), before=None, limit=10
+    )
     assert [delivery.notice.seq for delivery in mails] == [2]
-    assert len(await deliveries.adapter.search(NoticeFilter(outcome=Sent.ACCEPTED), None, 10)) == 4
+    assert (
+        len(await deliveries.adapter.search(NoticeFilter(outcome=Sent.ACCEPTED), before=None, limit=10)) == 4
+    )
 
 
 async def test_only_the_latest_attempts_are_kept(deliveries: AdapterUnderTest[WholeNotices]):
     await plan(deliveries.adapter, hook(1))
     for number in range(limits.ATTEMPTS_KEPT_MAX + 3):
-        (claimed,) = await claim(deliveries.adapter, 1_000 + number)
+        (claimed,) = await claim(deliveries.adapter, now_ms=1_000 + number)
         await deliveries.adapter.finish(
-            [result(claimed, NoticeStatus.PENDING, 1_000 + number, 1_001 + number, Sent.NOT_SENT)]
+            [
+                result(
+                    claimed,
+                    NoticeStatus.PENDING,
+                    at_ms=1_000 + number,
+                    next_ms=1_001 + number,
+                    outcome=Sent.NOT_SENT,
+                )
+            ]
         )
     numbers = [row.number for row in await deliveries.adapter.attempts(hook(1).id)]
     assert numbers == list(range(4, limits.ATTEMPTS_KEPT_MAX + 4))
@@ -188,7 +213,7 @@ async def test_expired_notice_is_not_claimed(deliveries: AdapterUnderTest[WholeN
     counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.EXPIRED], counts[NoticeStatus.ATTEMPTING]) == (1, 2)
     (stored,) = await deliveries.adapter.search(
-        NoticeFilter(statuses=frozenset({NoticeStatus.EXPIRED})), None, 5
+        NoticeFilter(statuses=frozenset({NoticeStatus.EXPIRED})), before=None, limit=5
     )
     assert (stored.notice, stored.attempts, stored.due_ms) == (mail(1, expires_ms=900), 0, None)
 
@@ -197,10 +222,12 @@ async def test_claim_respects_the_concurrency_limit_of_each_target(
     deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(
-        deliveries.adapter, *(hook(seq, "ep_1") for seq in range(1, 9)), *(hook(9, "ep_2"), mail(10, 300))
+        deliveries.adapter,
+        *(hook(seq, "ep_1") for seq in range(1, 9)),
+        *(hook(9, "ep_2"), mail(10, created_ms=300)),
     )
-    allowed = ConcurrencyLimits(ConcurrencyLimit(3), {"ep_2": ConcurrencyLimit(0)})
-    taken = await claim(deliveries.adapter, 1_000, allowed)
+    concurrency_limits = ConcurrencyLimits(ConcurrencyLimit(3), {"ep_2": ConcurrencyLimit(0)})
+    taken = await claim(deliveries.adapter, now_ms=1_000, concurrency_limits=concurrency_limits)
     assert [(lease.notice.target, lease.notice.seq) for lease in taken] == [
         *(("ep_1", seq) for seq in (1, 2, 3)),
         ("email", 10),
@@ -212,21 +239,24 @@ async def test_rate_limit_applies_across_claims_and_restarts(
     lasting_deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, 12)))
-    allowed = ConcurrencyLimits(ConcurrencyLimit(most=100, rate_per_s=2.0, burst=3))
-    assert len(await claim(lasting_deliveries.adapter, 10_000, allowed)) == 3
-    assert await claim(lasting_deliveries.adapter, 10_000, allowed) == []
+    concurrency_limits = ConcurrencyLimits(ConcurrencyLimit(most=100, rate_per_s=2.0, burst=3))
+    assert (
+        len(await claim(lasting_deliveries.adapter, now_ms=10_000, concurrency_limits=concurrency_limits))
+        == 3
+    )
+    assert await claim(lasting_deliveries.adapter, now_ms=10_000, concurrency_limits=concurrency_limits) == []
     reopened = await lasting_deliveries.reopen()
-    assert await claim(reopened, 10_499, allowed) == []
-    assert len(await claim(reopened, 10_500, allowed)) == 1
-    assert len(await claim(reopened, 12_000, allowed)) == 3
-    assert len(await claim(reopened, 99_000, allowed)) == 3
+    assert await claim(reopened, now_ms=10_499, concurrency_limits=concurrency_limits) == []
+    assert len(await claim(reopened, now_ms=10_500, concurrency_limits=concurrency_limits)) == 1
+    assert len(await claim(reopened, now_ms=12_000, concurrency_limits=concurrency_limits)) == 3
+    assert len(await claim(reopened, now_ms=99_000, concurrency_limits=concurrency_limits)) == 3
 
 
 async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
     lasting_deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(lasting_deliveries.adapter, hook(1), hook(2), hook(3, "ep_2"))
-    down = Target(
+    open_breaker = Target(
         "ep_1",
         TargetState.OPEN,
         since_ms=900,
@@ -235,17 +265,17 @@ async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
         opened=1,
         blocked_until_ms=5_000,
     )
-    assert await lasting_deliveries.adapter.change_target(down)
+    assert await lasting_deliveries.adapter.change_target(open_breaker)
     reopened = await lasting_deliveries.reopen()
     assert [lease.notice.seq for lease in await claim(reopened)] == [3]
-    (probe,) = await claim(reopened, 5_000)
+    (probe,) = await claim(reopened, now_ms=5_000)
     assert (probe.notice.seq, probe.attempt) == (1, 1)
-    assert await claim(reopened, 5_001) == []
+    assert await claim(reopened, now_ms=5_001) == []
     (target,) = await reopened.targets(["ep_1"])
     assert (target.state, target.blocked_until_ms) == (TargetState.HALF_OPEN, 5_000 + LEASE_MS)
-    assert not await reopened.change_target(down), "the version is stale"
+    assert not await reopened.change_target(open_breaker), "the version is stale"
     assert await reopened.change_target(replace(target, state=TargetState.CLOSED, blocked_until_ms=0))
-    assert [lease.notice.seq for lease in await claim(reopened, 5_002)] == [2]
+    assert [lease.notice.seq for lease in await claim(reopened, now_ms=5_002)] == [2]
     assert [stored.name for stored in await reopened.targets()] == ["ep_1"]
 
 
@@ -263,7 +293,9 @@ async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
     disabled = Target("ep_1", TargetState.DISABLED, since_ms=900, why="410 Gone")
     await deliveries.adapter.change_target(disabled)
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [3]
-    dead = await deliveries.adapter.search(NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})), None, 5)
+    dead = await deliveries.adapter.search(
+        NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})), before=None, limit=5
+    )
     assert [(delivery.notice.seq, delivery.detail, delivery.attempts) for delivery in dead] == [
         (2, "the endpoint is disabled: 410 Gone", 0),
         (1, "the endpoint is disabled: 410 Gone", 0),
@@ -272,8 +304,8 @@ async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
     replay = AdminAction(
         AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=NoticeFilter(target="ep_1"), seq=2
     )
-    await deliveries.adapter.carry_out(enable, Progress(), 2_000)
-    await deliveries.adapter.carry_out(replay, Progress(1), 2_000)
+    await deliveries.adapter.carry_out(enable, Progress(), now_ms=2_000)
+    await deliveries.adapter.carry_out(replay, Progress(seq=1), now_ms=2_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=2_000) == [1, 2]
 
 
@@ -289,9 +321,11 @@ async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
     ]  # of ep_1, ep_2 and the other event
     (second,) = await claim(deliveries.adapter)
     assert (second.notice.target, second.notice.seq) == ("ep_1", 2)
-    await deliveries.adapter.finish([result(second, NoticeStatus.PENDING, 1_000, 9_000, Sent.NOT_SENT)])
+    await deliveries.adapter.finish(
+        [result(second, NoticeStatus.PENDING, at_ms=1_000, next_ms=9_000, outcome=Sent.NOT_SENT)]
+    )
     await plan(deliveries.adapter, hook(5, ordered=True))
-    assert await claim(deliveries.adapter, 8_999) == []
+    assert await claim(deliveries.adapter, now_ms=8_999) == []
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [2]
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [3]
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [5]
@@ -303,10 +337,10 @@ async def test_ordered_notices_released_together_keep_their_order(
     deliveries: AdapterUnderTest[WholeNotices], by_action: bool
 ):
     await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)), hook(4))
-    assert await deliveries.adapter.hold(0, 4) == 4
+    assert await deliveries.adapter.hold(0, upto_seq=4) == 4
     if by_action:
         release = AdminAction(AdminActionKind.RELEASE, "org", created_ms=1_000, wanted=NoticeFilter(), seq=1)
-        await deliveries.adapter.carry_out(release, Progress(), 1_000)
+        await deliveries.adapter.carry_out(release, Progress(), now_ms=1_000)
     else:
         assert await deliveries.adapter.release(send=True) == 4
     await plan(deliveries.adapter, hook(5, ordered=True))
@@ -321,12 +355,14 @@ async def test_held_ordered_notice_blocks_later_ones_until_dropped(
 ):
     await plan(deliveries.adapter, hook(1, ordered=True), hook(2, ordered=True))
     (first,) = await claim(deliveries.adapter)
-    await deliveries.adapter.finish([result(first, NoticeStatus.UNKNOWN, 1_000, None, Sent.UNKNOWN)])
-    assert await claim(deliveries.adapter, 2_000) == []
+    await deliveries.adapter.finish(
+        [result(first, NoticeStatus.UNKNOWN, at_ms=1_000, next_ms=None, outcome=Sent.UNKNOWN)]
+    )
+    assert await claim(deliveries.adapter, now_ms=2_000) == []
     drop = AdminAction(
         AdminActionKind.DROP, "org", created_ms=3_000, wanted=NoticeFilter(ids=(hook(1).id,)), seq=1
     )
-    await deliveries.adapter.carry_out(drop, Progress(), 3_000)
+    await deliveries.adapter.carry_out(drop, Progress(), now_ms=3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [2]
 
 
@@ -343,7 +379,10 @@ async def test_concurrent_workers_deliver_ordered_notices_in_order(
             claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
             delivered.extend((lease.notice.event, lease.notice.seq) for lease in claimed)
             await deliveries.adapter.finish(
-                [result(lease, NoticeStatus.ACCEPTED, 1_000, None, Sent.ACCEPTED) for lease in claimed]
+                [
+                    result(lease, NoticeStatus.ACCEPTED, at_ms=1_000, next_ms=None, outcome=Sent.ACCEPTED)
+                    for lease in claimed
+                ]
             )
             if len(delivered) == events * per_event:
                 return
@@ -355,14 +394,14 @@ async def test_concurrent_workers_deliver_ordered_notices_in_order(
 
 
 async def test_search_filters_and_pages_newest_first(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4, "ep_2", "other"))
+    await plan(deliveries.adapter, mail(1), mail(2, created_ms=200), hook(3), hook(4, "ep_2", "other"))
     store = deliveries.adapter
 
-    async def seqs(wanted: NoticeFilter, before: int | None = None, limit: int = 10) -> list[int]:
-        return [delivery.notice.seq for delivery in await store.search(wanted, before, limit)]
+    async def seqs(notice_filter: NoticeFilter, before: int | None = None, limit: int = 10) -> list[int]:
+        return [delivery.notice.seq for delivery in await store.search(notice_filter, before, limit)]
 
     assert await seqs(NoticeFilter()) == [4, 3, 2, 1]
-    page = await store.search(NoticeFilter("org"), None, 2)
+    page = await store.search(NoticeFilter("org"), before=None, limit=2)
     assert [delivery.notice.seq for delivery in page] == [4, 3]
     assert await seqs(NoticeFilter("org"), page[-1].place) == [2, 1]
     assert await seqs(NoticeFilter("nobody")) == []
@@ -385,7 +424,7 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
     statuses = (NoticeStatus.DEAD, NoticeStatus.ACCEPTED, NoticeStatus.SUPPRESSED)
     await deliveries.adapter.finish(
         [
-            result(lease, status, 1_000, None, Sent.REFUSED)
+            result(lease, status, at_ms=1_000, next_ms=None, outcome=Sent.REFUSED)
             for lease, status in zip(claimed, statuses, strict=True)
         ]
     )
@@ -396,28 +435,30 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
         wanted=NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})),
         seq=1,
     )
-    assert await deliveries.adapter.carry_out(replay_dead, Progress(), 2_000) == Progress(1)
-    (retry,) = await claim(deliveries.adapter, 2_000)
+    assert await deliveries.adapter.carry_out(replay_dead, Progress(), now_ms=2_000) == Progress(seq=1)
+    (retry,) = await claim(deliveries.adapter, now_ms=2_000)
     assert (retry.notice, retry.attempt) == (hook(1), 1)
-    await deliveries.adapter.finish([result(retry, NoticeStatus.ACCEPTED, 2_000, None, Sent.ACCEPTED)])
+    await deliveries.adapter.finish(
+        [result(retry, NoticeStatus.ACCEPTED, at_ms=2_000, next_ms=None, outcome=Sent.ACCEPTED)]
+    )
     assert [row.number for row in await deliveries.adapter.attempts(hook(1).id)] == [1, 2]
     replay_all = AdminAction(
         AdminActionKind.REPLAY, "org", created_ms=3_000, wanted=NoticeFilter(since_ms=0), seq=2
     )
-    await deliveries.adapter.carry_out(replay_all, Progress(1), 3_000)
+    await deliveries.adapter.carry_out(replay_all, Progress(seq=1), now_ms=3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [1, 2]
     foreign_replay = AdminAction(
         AdminActionKind.REPLAY, "another", created_ms=4_000, wanted=NoticeFilter(organizer="org"), seq=3
     )
-    await deliveries.adapter.carry_out(foreign_replay, Progress(2), 4_000)
+    await deliveries.adapter.carry_out(foreign_replay, Progress(seq=2), now_ms=4_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=4_000) == []
     suppressed = frozenset({NoticeStatus.SUPPRESSED})
     await deliveries.adapter.carry_out(
         AdminAction(
             AdminActionKind.REPLAY, "org", created_ms=5_000, wanted=NoticeFilter(statuses=suppressed), seq=4
         ),
-        Progress(3),
-        5_000,
+        Progress(seq=3),
+        now_ms=5_000,
     )
     assert await claim_and_finish(deliveries.adapter, now_ms=5_000) == []
     counts = await deliveries.adapter.counts()
@@ -433,10 +474,13 @@ async def test_each_page_of_an_admin_action_is_executed_once(
         1_000, 500, LEASE_MS, ConcurrencyLimits(ConcurrencyLimit(500))
     ):
         await lasting_deliveries.adapter.finish(
-            [result(lease, NoticeStatus.DEAD, 1_000, None, Sent.NOT_SENT) for lease in claimed]
+            [
+                result(lease, NoticeStatus.DEAD, at_ms=1_000, next_ms=None, outcome=Sent.NOT_SENT)
+                for lease in claimed
+            ]
         )
     action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=NoticeFilter(), seq=1)
-    tries = [lasting_deliveries.adapter.carry_out(action, Progress(), 2_000) for _ in range(4)]
+    tries = [lasting_deliveries.adapter.carry_out(action, Progress(), now_ms=2_000) for _ in range(4)]
     results = await asyncio.gather(*tries, return_exceptions=True)
     (progress,) = [outcome for outcome in results if isinstance(outcome, Progress)]
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 3
@@ -445,26 +489,26 @@ async def test_each_page_of_an_admin_action_is_executed_once(
     assert await reopened.progress() == progress
     assert (await reopened.counts())[NoticeStatus.PENDING] == limits.ACTION_PAGE
     with pytest.raises(Fenced):
-        await reopened.carry_out(replace(action, seq=3), progress, 2_000)
-    assert await reopened.carry_out(action, progress, 2_000) == Progress(1)
+        await reopened.carry_out(replace(action, seq=3), progress, now_ms=2_000)
+    assert await reopened.carry_out(action, progress, now_ms=2_000) == Progress(seq=1)
     assert (await reopened.counts())[NoticeStatus.PENDING] == count
     with pytest.raises(Fenced):
-        await reopened.carry_out(action, progress, 2_000)
+        await reopened.carry_out(action, progress, now_ms=2_000)
 
 
 async def test_admin_action_progress_rewinds_only_from_its_current_value(
     deliveries: AdapterUnderTest[WholeNotices],
 ):
     ping = AdminAction(AdminActionKind.PING, "org", created_ms=100, target="ep_1", seq=1)
-    await deliveries.adapter.carry_out(ping, Progress(), 200)
-    assert not await deliveries.adapter.rewind(Progress(), 0)
-    assert await deliveries.adapter.rewind(Progress(1), 0)
-    assert await deliveries.adapter.carry_out(ping, Progress(), 200) == Progress(1)
+    await deliveries.adapter.carry_out(ping, Progress(), now_ms=200)
+    assert not await deliveries.adapter.rewind(Progress(), seq=0)
+    assert await deliveries.adapter.rewind(Progress(seq=1), seq=0)
+    assert await deliveries.adapter.carry_out(ping, Progress(), now_ms=200) == Progress(seq=1)
 
 
 async def test_admin_action_ignores_notices_created_after_it(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1), mail(2), mail(3, 5_000))
-    await deliveries.adapter.hold(0, 3)
+    await plan(deliveries.adapter, mail(1), mail(2), mail(3, created_ms=5_000))
+    await deliveries.adapter.hold(0, upto_seq=3)
     action = AdminAction(
         AdminActionKind.RELEASE,
         "org",
@@ -472,11 +516,11 @@ async def test_admin_action_ignores_notices_created_after_it(deliveries: Adapter
         wanted=NoticeFilter(ids=(mail(1).id, mail(3).id)),
         seq=1,
     )
-    await deliveries.adapter.carry_out(action, Progress(), 2_000)
+    await deliveries.adapter.carry_out(action, Progress(), now_ms=2_000)
     assert await deliveries.adapter.held() == 2
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [1]
     drop = AdminAction(AdminActionKind.DROP, "org", created_ms=6_000, wanted=NoticeFilter(event="evt"), seq=2)
-    await deliveries.adapter.carry_out(drop, Progress(1), 6_000)
+    await deliveries.adapter.carry_out(drop, Progress(seq=1), now_ms=6_000)
     counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.SUPPRESSED], counts[NoticeStatus.ACCEPTED]) == (2, 1)
 
@@ -484,7 +528,9 @@ async def test_admin_action_ignores_notices_created_after_it(deliveries: Adapter
 async def test_ping_action_stores_its_notice(deliveries: AdapterUnderTest[WholeNotices]):
     ping = replace(hook(1), id="ntc_ping", partition=ACTION_PARTITION, kind="ping", event="", registration="")
     action = AdminAction(AdminActionKind.PING, "org", created_ms=100, target="ep_1", seq=1)
-    assert await deliveries.adapter.carry_out(action, Progress(), 200, [ping]) == Progress(1)
+    assert await deliveries.adapter.carry_out(action, Progress(), now_ms=200, notices=[ping]) == Progress(
+        seq=1
+    )
     assert [lease.notice for lease in await claim(deliveries.adapter)] == [ping]
 
 
@@ -495,30 +541,38 @@ async def test_bounces_are_kept_by_organizer_and_address_until_cleared(
     first, second = await claim(deliveries.adapter)
     await deliveries.adapter.finish(
         [
-            replace(result(first, NoticeStatus.REFUSED, 700, None, Sent.REFUSED), bounced="a1"),
-            replace(result(second, NoticeStatus.REFUSED, 800, None, Sent.REFUSED), bounced="b2"),
+            replace(
+                result(first, NoticeStatus.REFUSED, at_ms=700, next_ms=None, outcome=Sent.REFUSED),
+                bounced="a1",
+            ),
+            replace(
+                result(second, NoticeStatus.REFUSED, at_ms=800, next_ms=None, outcome=Sent.REFUSED),
+                bounced="b2",
+            ),
         ]
     )
     addresses = [("org", "a1"), ("org", "c3"), ("other", "a1")]
     assert await deliveries.adapter.bounced(addresses) == {("org", "a1")}
-    assert await deliveries.adapter.bounces("org", "a1", 5) == [
+    assert await deliveries.adapter.bounces("org", "a1", limit=5) == [
         Bounce("org", "b2", created_ms=800, detail="said so")
     ]
     action = AdminAction(AdminActionKind.UNBOUNCE, "org", created_ms=900, addresses=("a1",), seq=1)
-    await deliveries.adapter.carry_out(action, Progress(), 900)
+    await deliveries.adapter.carry_out(action, Progress(), now_ms=900)
     assert await deliveries.adapter.bounced(addresses) == set()
-    assert [bounce.address for bounce in await deliveries.adapter.bounces("org", "", 5)] == ["b2"]
+    assert [bounce.address for bounce in await deliveries.adapter.bounces("org", after="", limit=5)] == ["b2"]
 
 
 async def test_backlog_is_reported_per_target(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4))
+    await plan(deliveries.adapter, mail(1), mail(2, created_ms=200), hook(3), hook(4))
     first, *_ = await deliveries.adapter.claim(150, 1, LEASE_MS, AMPLE_LIMITS)
-    await deliveries.adapter.finish([result(first, NoticeStatus.PENDING, 160, 900, Sent.NOT_SENT)])
+    await deliveries.adapter.finish(
+        [result(first, NoticeStatus.PENDING, at_ms=160, next_ms=900, outcome=Sent.NOT_SENT)]
+    )
     assert await deliveries.adapter.backlog() == [
         Backlog("email", "email", waiting=2, oldest_created_ms=100, oldest_due_ms=200),
         Backlog("ep_1", "webhook", waiting=2, oldest_created_ms=103, oldest_due_ms=103),
     ]
-    await deliveries.adapter.hold(0, 9)
+    await deliveries.adapter.hold(0, upto_seq=9)
     assert [queue.oldest_created_ms for queue in await deliveries.adapter.backlog()] == [None, None]
     assert [queue.held for queue in await deliveries.adapter.backlog()] == [2, 2]
 
@@ -543,7 +597,7 @@ async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
     assert await store.reroute(organizer, own_account=True) == 2
     queues = [(backlog.target, backlog.channel, backlog.waiting) for backlog in await store.backlog()]
     assert queues == [("email", "email", 1), (account, "email", 2), ("ep_1", "webhook", 1)]
-    mails = await store.search(NoticeFilter(channel="email"), None, 10)
+    mails = await store.search(NoticeFilter(channel="email"), before=None, limit=10)
     assert [delivery.notice.target for delivery in mails] == [account, "email", account, account]
     assert {delivery.notice.channel for delivery in mails} == {"email"}
     assert await store.reroute(organizer, own_account=False) == 3
@@ -553,14 +607,15 @@ async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: Adap
     store, organizer = deliveries.adapter, mail(1).organizer
     await plan(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
     results = [
-        result(claimed, NoticeStatus.ACCEPTED, 1_000, None, Sent.ACCEPTED) for claimed in await claim(store)
+        result(claimed, NoticeStatus.ACCEPTED, at_ms=1_000, next_ms=None, outcome=Sent.ACCEPTED)
+        for claimed in await claim(store)
     ]
     await store.finish([results[0], *(replace(later, detail=WRITTEN_TO_FILE) for later in results[1:])])
-    third, second = await store.unsent(organizer, 0, None, 10)
+    third, second = await store.unsent(organizer, after=0, before=None, limit=10)
     assert (third.notice.seq, second.notice.seq, third.told) == (3, 2, "unsent")
-    assert await store.unsent(organizer, second.place, None, 10) == [third]
-    assert await store.unsent(organizer, 0, third.place, 10) == [second]
-    assert await store.unsent("other", 0, None, 10) == []
+    assert await store.unsent(organizer, second.place, before=None, limit=10) == [third]
+    assert await store.unsent(organizer, after=0, before=third.place, limit=10) == [second]
+    assert await store.unsent("other", after=0, before=None, limit=10) == []
     assert [await store.unsent_count(0, seq) for seq in (1, 2)] == [0, 1]
 
 
@@ -570,11 +625,14 @@ async def test_attempts_and_notice_fields_survive_reopening(
     await plan(lasting_deliveries.adapter, mail(1, expires_ms=5_000), hook(2, ordered=True))
     claimed = await claim(lasting_deliveries.adapter)
     await lasting_deliveries.adapter.finish(
-        [result(lease, NoticeStatus.PENDING, 1_000, 1_000, Sent.NOT_SENT) for lease in claimed]
+        [
+            result(lease, NoticeStatus.PENDING, at_ms=1_000, next_ms=1_000, outcome=Sent.NOT_SENT)
+            for lease in claimed
+        ]
     )
     reopened = await lasting_deliveries.reopen()
     assert [len(await reopened.attempts(lease.notice.id)) for lease in claimed] == [1, 1]
-    assert [lease.notice for lease in await claim(reopened, 2_000)] == [
+    assert [lease.notice for lease in await claim(reopened, now_ms=2_000)] == [
         mail(1, expires_ms=5_000),
         hook(2, ordered=True),
     ]
@@ -586,13 +644,15 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Ad
     Times that were written with the correct clock do not change.
     """
     store, now_ms, day_ms = deliveries.adapter, 1_000, 86_400_000
-    reminder = replace(mail(5, 2 * day_ms), partition=FOLLOW_UPS)  # rightly scheduled in the future
-    await plan(store, mail(1, day_ms), mail(2, day_ms), mail(3, 0), mail(4, day_ms), reminder)
-    (old,) = await claim(store, 900)
-    await store.finish([result(old, NoticeStatus.PENDING, 900, 5_000, Sent.NOT_SENT)])
+    reminder = replace(
+        mail(5, created_ms=2 * day_ms), partition=FOLLOW_UPS
+    )  # rightly scheduled in the future
+    await plan(store, mail(1, day_ms), mail(2, day_ms), mail(3, created_ms=0), mail(4, day_ms), reminder)
+    (old,) = await claim(store, now_ms=900)
+    await store.finish([result(old, NoticeStatus.PENDING, at_ms=900, next_ms=5_000, outcome=Sent.NOT_SENT)])
     first, second, third = await store.claim(day_ms, 3, LEASE_MS, AMPLE_LIMITS)
     assert [lease.notice.seq for lease in (first, second, third)] == [3, 1, 2]
-    await store.finish([result(first, NoticeStatus.PENDING, 900, 5_000, Sent.NOT_SENT)])
+    await store.finish([result(first, NoticeStatus.PENDING, at_ms=900, next_ms=5_000, outcome=Sent.NOT_SENT)])
     await store.finish([result(second, NoticeStatus.PENDING, day_ms, day_ms + 30_000, Sent.NOT_SENT)])
     paused = Target(
         "ep_1", TargetState.OPEN, day_ms, "no answer", failures=5, opened=1, blocked_until_ms=day_ms + 60_000
@@ -601,7 +661,8 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Ad
     assert await store.change_target(paused) and await store.change_target(throttled)
     assert await store.correct_times(now_ms) == 3
     due_ms = {
-        delivery.notice.seq: delivery.due_ms for delivery in await store.search(NoticeFilter(), None, 10)
+        delivery.notice.seq: delivery.due_ms
+        for delivery in await store.search(NoticeFilter(), before=None, limit=10)
     }
     assert due_ms == {1: now_ms + 30_000, 2: now_ms + LEASE_MS, 3: 5_000, 4: now_ms, 5: 2 * day_ms}
     assert [lease.notice.seq for lease in await claim(store, now_ms)] == [4]

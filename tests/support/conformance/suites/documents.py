@@ -1,8 +1,7 @@
 """Conformance tests for `Documents`, the store of organizers' encrypted records, such as notes and jobs.
 
 A document is identified by (organizer, kind, id). `about` names its subject, and `due_ms` schedules
-background work on it. A `due_ms` or `expires_ms` of 0 means never. The trailing 9 or 1 in a call is a limit
-on the number of documents.
+background work on it. A `due_ms` or `expires_ms` of 0 means never.
 """
 
 from dataclasses import replace
@@ -77,21 +76,21 @@ async def test_latest_returns_the_newest_document_of_each_subject(filled):
 
 
 async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled):
-    assert await filled.due("note", 40, 9) == [THIRD_NOTE, SECOND_NOTE, OTHER_ORGANIZERS_NOTE]
-    assert await filled.due("note", 30, 1) == [THIRD_NOTE]
+    assert await filled.due("note", now_ms=40, limit=9) == [THIRD_NOTE, SECOND_NOTE, OTHER_ORGANIZERS_NOTE]
+    assert await filled.due("note", now_ms=30, limit=1) == [THIRD_NOTE]
     assert await filled.change(replace(THIRD_NOTE, due_ms=0))
-    assert await filled.due("note", 30, 9) == [SECOND_NOTE]
+    assert await filled.due("note", now_ms=30, limit=9) == [SECOND_NOTE]
 
 
 async def test_documents_are_deleted_by_id_subject_or_expiry(filled):
     assert [await filled.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
-    assert await filled.forget("acme", "") == 0
+    assert await filled.forget("acme", about="") == 0
     assert await filled.forget("acme", "reg_1") == 2
     assert await filled.document("other", "note", "n1") == OTHER_ORGANIZERS_NOTE
     await filled.add([FIRST_NOTE, THIRD_NOTE])
-    assert await filled.expire(499, 9) == 0
-    assert await filled.expire(600, 1) == 1
-    assert await filled.expire(600, 9) == 1
+    assert await filled.expire(now_ms=499, limit=9) == 0
+    assert await filled.expire(now_ms=600, limit=1) == 1
+    assert await filled.expire(now_ms=600, limit=9) == 1
     assert await filled.document("acme", "note", "n2") == SECOND_NOTE
 
 
@@ -101,7 +100,7 @@ async def test_closed_document_store_raises_unavailable(documents):
     for call in (
         documents.adapter.document("a", "b", "c"),
         documents.adapter.add([FIRST_NOTE]),
-        documents.adapter.expire(1, 1),
+        documents.adapter.expire(now_ms=1, limit=1),
     ):
         with pytest.raises(Unavailable):
             await call

@@ -83,26 +83,30 @@ async def query_results(ledger: WholeLedger, log: list[tuple[Envelope, int]]) ->
         sorted(loaded.people.items()),
         sorted(loaded.seat_owners.items()),
         await ledger.quarantined(0),
-        await ledger.facts(0, 0, 10_000),
-        await ledger.unaccepted_with_keys(0, -1, 10**15, 1_000),
-        await ledger.events("org_1", "", 10),
+        await ledger.facts(0, after_seq=0, limit=10_000),
+        await ledger.unaccepted_with_keys(0, after_offset=-1, before_ms=10**15, limit=1_000),
+        await ledger.events("org_1", after="", limit=10),
     ]
     for event in sorted(needs.events):
         view, state = await ledger.event(event), loaded.events[event]
         results += [view, state and (state.pools, state.next_seat, state.code_uses, state.registrations)]
         results += [state and sorted(state.waiting.lines())]
-        results += [await ledger.registrations(Filter(event), -1, 1_000)]
+        results += [await ledger.registrations(Filter(event), after=-1, limit=1_000)]
         for status in RegistrationStatus:
-            results.append(await ledger.registrations(Filter(event, frozenset({status})), -1, 3))
+            results.append(await ledger.registrations(Filter(event, frozenset({status})), after=-1, limit=3))
         for payment in PaymentState:
-            results.append(await ledger.registrations(Filter(event, payments=frozenset({payment})), -1, 3))
-        results.append(await ledger.registrations(Filter(event, waiting_addons=True), -1, 1_000))
+            results.append(
+                await ledger.registrations(Filter(event, payments=frozenset({payment})), after=-1, limit=3)
+            )
+        results.append(await ledger.registrations(Filter(event, waiting_addons=True), after=-1, limit=1_000))
         for ticket_type in () if view is None else view.event.spec.categories:
-            results.append(await ledger.registrations(Filter(event, category=ticket_type.key), -1, 3))
+            results.append(
+                await ledger.registrations(Filter(event, category=ticket_type.key), after=-1, limit=3)
+            )
         for number in range(10):
             person = f"person-{number}"
-            results.append(await ledger.registrations(Filter(event, guest=person), -1, 1_000))
-            results.append(await ledger.registrations(Filter(event, person=person), -1, 1_000))
+            results.append(await ledger.registrations(Filter(event, guest=person), after=-1, limit=1_000))
+            results.append(await ledger.registrations(Filter(event, person=person), after=-1, limit=1_000))
             results.append(await ledger.keys_of(event, person, len(log) // 2))
     for command in sorted(needs.commands):
         results.append(await ledger.decision(command))
@@ -142,7 +146,7 @@ def test_ledger_matches_memory_ledger_for_any_log_and_batching(
             assert await rows(other) == await rows(memory)
             clock.ms *= 2  # skip past all hold expiries, whose exact times depend on the batching
             for due_ms in (partition.now_ms, 10**15):
-                assert await other.due(0, due_ms, 5) == await memory.due(0, due_ms, 5)
+                assert await other.due(0, due_ms, limit=5) == await memory.due(0, due_ms, limit=5)
             results, expected = (
                 await query_results(other, partition.log),
                 await query_results(memory, partition.log),

@@ -16,11 +16,11 @@ from veltrix.ports.feed import Feed, Replies, Reply
 
 
 async def test_subscriber_receives_only_batches_published_after_subscribing(feed: Feed):
-    await feed.publish(0, [fact(1)], 1)
+    await feed.publish(0, [fact(1)], next_offset=1)
     early = feed.subscribe()
-    await feed.publish(0, [fact(2), fact(3)], 3)
+    await feed.publish(0, [fact(2), fact(3)], next_offset=3)
     late = feed.subscribe()
-    await feed.publish(1, [], 7)
+    await feed.publish(1, [], next_offset=7)
     first, second = sorted(await take(early, 2), key=lambda batch: batch.partition)
     assert (first.partition, list(first.facts), first.next_offset) == (0, [fact(2), fact(3)], 3)
     assert (second.partition, list(second.facts), second.next_offset) == (1, [], 7)
@@ -46,7 +46,7 @@ async def test_waiting_subscriber_wakes_on_publish_even_after_a_cancellation(fee
     await asyncio.gather(waiting, return_exceptions=True)
     waiting = asyncio.create_task(take(batches, 1))
     await asyncio.sleep(0)
-    await feed.publish(0, [fact(1)], 1)
+    await feed.publish(0, [fact(1)], next_offset=1)
     assert (await waiting)[0].next_offset == 1
 
 
@@ -80,7 +80,7 @@ async def test_feed_reports_the_backlog_of_its_slowest_subscriber():
 async def test_publishing_continues_after_a_subscriber_is_dropped(feed: Feed):
     dropped, remaining = feed.subscribe(), feed.subscribe()
     del dropped
-    await feed.publish(0, [fact(1)], 1)
+    await feed.publish(0, [fact(1)], next_offset=1)
     assert len(await take(remaining, 1)) == 1
 
 
@@ -124,6 +124,6 @@ async def test_memory_replies_reach_instances_that_share_a_switchboard():
 
 async def test_last_seq_is_per_partition_and_ignores_empty_batches(feed: Feed):
     assert await feed.last_seq(0) == 0
-    await feed.publish(0, [fact(1), fact(2)], 2)
-    await feed.publish(0, [], 9)
+    await feed.publish(0, [fact(1), fact(2)], next_offset=2)
+    await feed.publish(0, [], next_offset=9)
     assert (await feed.last_seq(0), await feed.last_seq(1)) == (2, 0)

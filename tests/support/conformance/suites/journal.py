@@ -99,10 +99,15 @@ async def filled(journal_store):
 
 
 async def test_rows_are_listed_by_time_across_partitions(filled):
-    assert await filled.rows(ACME, None, 10) == [CHARGED, PAID, OTHER_PARTITIONS_CHARGE, PAID_FOR_OTHER_ORDER]
-    assert await filled.rows(ACME, CHARGED.position, 2) == [PAID, OTHER_PARTITIONS_CHARGE]
-    assert await filled.rows(ACME, PAID_FOR_OTHER_ORDER.position, 2) == []
-    assert await filled.rows(RowFilter("other"), None, 10) == [OTHER_ORGANIZERS_CHARGE]
+    assert await filled.rows(ACME, after=None, limit=10) == [
+        CHARGED,
+        PAID,
+        OTHER_PARTITIONS_CHARGE,
+        PAID_FOR_OTHER_ORDER,
+    ]
+    assert await filled.rows(ACME, CHARGED.position, limit=2) == [PAID, OTHER_PARTITIONS_CHARGE]
+    assert await filled.rows(ACME, PAID_FOR_OTHER_ORDER.position, limit=2) == []
+    assert await filled.rows(RowFilter("other"), after=None, limit=10) == [OTHER_ORGANIZERS_CHARGE]
 
 
 @pytest.mark.parametrize(
@@ -115,17 +120,21 @@ async def test_rows_are_listed_by_time_across_partitions(filled):
     ],
 )
 async def test_row_filters_combine_and_day_ranges_are_inclusive(filled, conditions, expected):
-    assert await filled.rows(replace(ACME, **conditions), None, 10) == expected
+    assert await filled.rows(replace(ACME, **conditions), after=None, limit=10) == expected
 
 
 async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocations(filled):
     late = replace(PAID, seq=4, at_ms=400, row=entry("ord_a", "ord_a", "2031-01-31"))
     allocated = replace(late, index=2, row=structs.replace(late.row, kind=EntryKind.ALLOCATION))
     assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([late, allocated]))
-    assert await filled.cash_rows(MonthFilter("acme"), None, 10) == [PAID_FOR_OTHER_ORDER, late, PAID]
-    assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR_OTHER_ORDER.cash_position, 1) == [late]
-    assert await filled.cash_rows(MonthFilter("acme", month="2031-01"), None, 10) == [late, PAID]
-    assert await filled.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), None, 10) == []
+    assert await filled.cash_rows(MonthFilter("acme"), before=None, limit=10) == [
+        PAID_FOR_OTHER_ORDER,
+        late,
+        PAID,
+    ]
+    assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR_OTHER_ORDER.cash_position, limit=1) == [late]
+    assert await filled.cash_rows(MonthFilter("acme", month="2031-01"), before=None, limit=10) == [late, PAID]
+    assert await filled.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), before=None, limit=10) == []
 
 
 async def test_totals_reflect_appended_rows_and_resets(filled):
@@ -144,10 +153,10 @@ async def test_totals_reflect_appended_rows_and_resets(filled):
 
 
 async def test_registrations_of_an_order_include_those_it_paid_for(filled):
-    assert await filled.registrations_of("acme", "ord_a", 10) == ["reg_9", "reg_5", "reg_1"]
-    assert await filled.registrations_of("acme", "ord_a", 1) == ["reg_9"]
-    assert await filled.registrations_of("acme", "ord_b", 10) == ["reg_1"]
-    assert await filled.registrations_of("acme", "ord_c", 10) == []
+    assert await filled.registrations_of("acme", "ord_a", limit=10) == ["reg_9", "reg_5", "reg_1"]
+    assert await filled.registrations_of("acme", "ord_a", limit=1) == ["reg_9"]
+    assert await filled.registrations_of("acme", "ord_b", limit=10) == ["reg_1"]
+    assert await filled.registrations_of("acme", "ord_c", limit=10) == []
 
 
 @pytest.mark.parametrize("stale", [Cursor(), Cursor(seq=2, mark="c"), Cursor(seq=3, mark="another fact")])
@@ -156,7 +165,7 @@ async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled, stale
     assert not await filled.append(0, stale, Cursor(seq=4, mark="d"), batch)
     assert not await filled.reset(0, stale)
     assert await filled.cursors() == CURSORS
-    assert len(await filled.rows(ACME, None, 10)) == 4
+    assert len(await filled.rows(ACME, after=None, limit=10)) == 4
     assert await filled.states(0, ["reg_9"]) == {"reg_9": b"account"}
 
 
@@ -169,7 +178,7 @@ async def test_only_one_concurrent_journal_append_succeeds(journal_store):
         batch = JournalBatch([replace(CHARGED, seq=after.seq)])
         results = await asyncio.gather(*(store.append(0, before, after, batch) for _ in range(3)))
         assert sorted(results) == [False, False, True]
-    assert [row.seq for row in await store.rows(ACME, None, 10)] == [1, 2]
+    assert [row.seq for row in await store.rows(ACME, after=None, limit=10)] == [1, 2]
 
 
 async def test_large_batch_replaces_and_deletes_states(filled):
@@ -182,13 +191,13 @@ async def test_large_batch_replaces_and_deletes_states(filled):
         "evt_1": b"changed"
     }
     assert await filled.states(0, []) == {}
-    assert len(await filled.rows(ACME, None, 500)) == 124
+    assert len(await filled.rows(ACME, after=None, limit=500)) == 124
 
 
 async def test_a_reset_empties_one_partition(filled):
     assert await filled.reset(0, CURSORS[0])
     assert await filled.cursors() == {1: CURSORS[1]}
-    assert await filled.rows(ACME, None, 10) == [OTHER_PARTITIONS_CHARGE]
+    assert await filled.rows(ACME, after=None, limit=10) == [OTHER_PARTITIONS_CHARGE]
     assert (await filled.states(0, ["evt_1"]), await filled.states(1, ["evt_2"])) == ({}, {"evt_2": b"other"})
     assert await filled.append(0, Cursor(), Cursor(seq=1, mark="a"), JournalBatch([CHARGED]))
 

@@ -2,12 +2,13 @@
 
 A decision is the outcome of one command in the log, and facts are the numbered changes that it caused. The
 owner of a log partition commits each batch in one transaction, fenced by its term (an increasing ownership
-number). Constraints reject faulty batches. The head is the partition's position in the log.
+number). Constraints reject faulty batches. The head is the partition's position in the log. Most methods of
+the ledger take the partition as their first argument.
 
-`gateway` returns a test owner of partition 0: `decide` processes and commits commands, `prepare` omits the
-commit, and `create` creates and opens an event (two commands, two facts). `event_spec(n)` has one pool (a
-shared capacity) of `n` seats. `AdoptRules` enables a version of the business rules. A hold is a reservation
-with a deadline, a draw is a ticket lottery, and `due` lists the timers that have expired.
+`owner.decide` processes and commits commands, `prepare` omits the commit, and `create` creates and opens an
+event (two commands, two facts). `event_spec(n)` has one pool (a shared capacity) of `n` seats. `AdoptRules`
+enables a version of the business rules. A hold is a reservation with a deadline, a draw is a ticket lottery,
+and `due` lists the timers that have expired.
 """
 
 from __future__ import annotations
@@ -123,13 +124,15 @@ async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: A
     assert head is not None
     assert (head.next_offset, head.next_seq, head.last_hash) == (2, 2, changes.last_hash)
     assert (head.log_time_ms, head.term) == (changes.log_time_ms, TERM)
-    assert await ledger.adapter.facts(0, 0, 10) == changes.facts
-    assert [row[1][:2] for row in await rows(ledger.adapter, "decisions")] == [(0, 0), (0, 1)]
+    assert await ledger.adapter.facts(0, after_seq=0, limit=10) == changes.facts
+    assert [
+        (partition, offset) for _, (partition, offset, *_) in await rows(ledger.adapter, "decisions")
+    ] == [(0, 0), (0, 1)]
 
 
 async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnderTest[WholeLedger]):
     await (await gateway(ledger.adapter)).create()
-    owner = await gateway(ledger.adapter, 1)
+    owner = await gateway(ledger.adapter, partition=1)
     event = await owner.create(
         replace(event_spec(), slug="full", pools=(PoolSpec("main", capacity=1),), waitlist=Waitlist(5))
     )
@@ -139,10 +142,13 @@ async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnd
     )
     await owner.create_registration(event)
     assert len((await owner.decide(owner.envelope(Cancel(first.id), event))).facts) == 2
-    facts = await ledger.adapter.facts(1, 0, 100)
+    facts = await ledger.adapter.facts(1, after_seq=0, limit=100)
     for organizer, after_seq, limit in product((ORGANIZER, "other"), range(len(facts) + 1), (1, 2, 100)):
         expected = [numbered for numbered in facts[after_seq:] if numbered.fact.organizer == organizer]
-        assert await ledger.adapter.facts_of(organizer, 1, after_seq, limit) == expected[:limit]
+        assert (
+            await ledger.adapter.facts_of(organizer, partition=1, after_seq=after_seq, limit=limit)
+            == expected[:limit]
+        )
 
 
 async def test_writes_under_an_older_term_are_fenced(ledger: AdapterUnderTest[WholeLedger]):
@@ -154,7 +160,7 @@ async def test_writes_under_an_older_term_are_fenced(ledger: AdapterUnderTest[Wh
     with pytest.raises(Fenced):
         await ledger.adapter.commit(stale_batch)
     with pytest.raises(Fenced):
-        await ledger.adapter.relayed(0, TERM, 1)
+        await ledger.adapter.relayed(0, TERM, seq=1)
     assert await rows(ledger.adapter) == before
     head = await ledger.adapter.head(0)
     assert head is not None and head.relayed_seq == 0
@@ -232,7 +238,7 @@ async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[Whole
     event = created.decisions[0].event
     assert len(await rows(ledger.adapter, "pools")) == 2
     await owner.decide(owner.envelope(ChangeEvent(event_spec(5), if_version=1), event))
-    assert [row[1][1] for row in await rows(ledger.adapter, "pools")] == ["main"]
+    assert [pool_key for _, (_, pool_key, *_) in await rows(ledger.adapter, "pools")] == ["main"]
     await owner.decide(owner.envelope(OpenEvent(), event))
     await owner.create_registration(event)
     before = await rows(ledger.adapter)
@@ -275,7 +281,7 @@ async def test_second_original_decision_for_a_command_is_rejected(ledger: Adapte
         await ledger.adapter.commit(build_changes(owner, *twice))
     assert await rows(ledger.adapter) == before
     await owner.decide(command, command)
-    assert [row[1][2] for row in await rows(ledger.adapter, "decisions")] == [
+    assert [outcome for _, (_, _, outcome, *_) in await rows(ledger.adapter, "decisions")] == [
         "accepted",
         "duplicate",
         "duplicate",
@@ -344,7 +350,7 @@ async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(
 
 
 async def test_duplicate_slug_is_rejected_across_partitions(ledger: AdapterUnderTest[WholeLedger]):
-    owner, other_owner = await gateway(ledger.adapter), await gateway(ledger.adapter, 1)
+    owner, other_owner = await gateway(ledger.adapter), await gateway(ledger.adapter, partition=1)
     first_batch = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     second_batch = await other_owner.prepare(other_owner.envelope(CreateEvent(event_spec(), "key_hash")))
     await ledger.adapter.commit(first_batch)
@@ -359,18 +365,18 @@ async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
 ):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
-    created = CreateEvent(event_spec(), "key_hash")
-    first = (await owner.decide(owner.envelope(created))).decisions[0].event
-    changes = await owner.decide(owner.envelope(DeleteEvent(), first), owner.envelope(created))
+    create_command = CreateEvent(event_spec(), "key_hash")
+    first = (await owner.decide(owner.envelope(create_command))).decisions[0].event
+    changes = await owner.decide(owner.envelope(DeleteEvent(), first), owner.envelope(create_command))
     assert [result.refusal for result in changes.decisions] == [None, None]
     second = changes.decisions[1].event
     stored = await ledger.adapter.event_by_slug(ORGANIZER, event_spec().slug)
     assert stored is not None and stored.event.id == second
-    assert [view.event.id for view in await ledger.adapter.events(ORGANIZER, "", 10)] == [second]
+    assert [view.event.id for view in await ledger.adapter.events(ORGANIZER, after="", limit=10)] == [second]
     assert await ledger.adapter.event(first) is None
     assert len(await rows(ledger.adapter, "events")) == 2
     await owner.decide(owner.envelope(DeleteEvent(), second))
-    third = (await owner.decide(owner.envelope(created))).decisions[0]
+    third = (await owner.decide(owner.envelope(create_command))).decisions[0]
     assert third.refusal is None
 
 
@@ -389,10 +395,10 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
     assert stored is not None and stored.status is RegistrationStatus.DELETED
     other_statuses = frozenset(RegistrationStatus) - {RegistrationStatus.DELETED}
     for query in (Filter(event), Filter(event, other_statuses), Filter(event, category="std")):
-        assert [registration.id for registration in await ledger.adapter.registrations(query, -1, 10)] == [
-            second.id
-        ]
-    assert await ledger.adapter.registrations(Filter(event, person=first.person), -1, 10) == []
+        assert [
+            registration.id for registration in await ledger.adapter.registrations(query, after=-1, limit=10)
+        ] == [second.id]
+    assert await ledger.adapter.registrations(Filter(event, person=first.person), after=-1, limit=10) == []
     assert len(await rows(ledger.adapter, "registrations")) == 2
 
 
@@ -508,13 +514,16 @@ async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Adapte
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     orders = [replace(owner.register(event, name), actor=Actor.REGISTRANT) for name in ("ada", "bob")]
     ada, _ = (await owner.decide(*orders)).registrations
-    _, added = [await owner.create_registration(event) for _ in range(2)]
+    _, waitlisted = [await owner.create_registration(event) for _ in range(2)]
     await owner.decide(owner.envelope(Approve(ada.id), event))
     loaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "bob")}))
     state = loaded.events[event]
     assert state is not None
     assert (state.pools["main"].taken, state.counters.open_applications) == (1, 1)
-    assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
+    assert [registration_id for _, line in state.waiting.lines() for _, registration_id in line] == [
+        waitlisted.id,
+        ada.id,
+    ]
     assert loaded.people[event, "bob"].registrations == 1
 
 
@@ -526,11 +535,14 @@ async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     (ada,) = (await owner.decide(replace(owner.register(event, "ada"), actor=Actor.REGISTRANT))).registrations
     await owner.decide(owner.envelope(Decline(ada.id, ada.person), event))
-    _, added = [await owner.create_registration(event) for _ in range(2)]
+    _, waitlisted = [await owner.create_registration(event) for _ in range(2)]
     await owner.decide(owner.envelope(Approve(ada.id, ada.person), event))
     state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
-    assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
+    assert [registration_id for _, line in state.waiting.lines() for _, registration_id in line] == [
+        waitlisted.id,
+        ada.id,
+    ]
 
 
 async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[WholeLedger]):
@@ -538,8 +550,8 @@ async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[Whol
     late = await owner.create(replace(event_spec(slug="late"), ends_local="2040-01-01T00:00"))
     soon, closed = await owner.create(event_spec(slug="soon")), await owner.create(event_spec(slug="closed"))
     await owner.decide(owner.envelope(CloseEvent(), closed))
-    assert await ledger.adapter.open_event_ids(5) == [soon, late]
-    assert await ledger.adapter.open_event_ids(1) == [soon]
+    assert await ledger.adapter.open_event_ids(limit=5) == [soon, late]
+    assert await ledger.adapter.open_event_ids(limit=1) == [soon]
 
 
 async def test_draw_resumes_from_the_ledger_after_each_takeover(
@@ -572,8 +584,8 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
     assert view is not None
     assert view.event.draw is not None
     assert (view.event.draw.entries, view.event.draw.secret, view.waiting) == (6, SECRET, 4)
-    assert check_draws(await ledger.adapter.facts(0, 0, 100), lambda *_: False) == []
-    stored = await ledger.adapter.registrations(Filter(event, ACTIVE), -1, 9)
+    assert check_draws(await ledger.adapter.facts(0, after_seq=0, limit=100), lambda *_: False) == []
+    stored = await ledger.adapter.registrations(Filter(event, ACTIVE), after=-1, limit=9)
     places = [registration.entry and registration.entry.place for registration in stored]
     assert (len(places), places) == (5, sorted(places))
 
@@ -693,10 +705,10 @@ async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[Whole
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     changes = await owner.decide(*(owner.register(event) for _ in range(5)))
-    assert [fact.seq for fact in await ledger.adapter.facts(0, 0, 3)] == [1, 2, 3]
-    assert await ledger.adapter.facts(0, 2, 10) == changes.facts
-    assert await ledger.adapter.facts(0, 7, 10) == []
-    assert await ledger.adapter.facts(1, 0, 10) == []
+    assert [fact.seq for fact in await ledger.adapter.facts(0, after_seq=0, limit=3)] == [1, 2, 3]
+    assert await ledger.adapter.facts(0, after_seq=2, limit=10) == changes.facts
+    assert await ledger.adapter.facts(0, after_seq=7, limit=10) == []
+    assert await ledger.adapter.facts(1, after_seq=0, limit=10) == []
 
 
 async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[WholeLedger]):
@@ -719,7 +731,7 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
     commit_ms = clock.ms
     changes = await owner.decide(owner.register(event), b"garbage", owner.register(event))
     seqs = [fact.seq for fact in changes.facts]
-    assert await ledger.adapter.times(0, 2, seqs[0]) == (commit_ms, None)
+    assert await ledger.adapter.times(0, offset=2, seq=seqs[0]) == (commit_ms, None)
     await ledger.adapter.relayed(0, TERM, seqs[0] - 1)
     await ledger.adapter.relayed(0, TERM, seqs[-1], [(seqs[0], commit_ms + 5), (seqs[-1], commit_ms + 7)])
     clock.ms += 1_000
@@ -739,28 +751,28 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
         (6, seqs[-1] + 2, (None, None)),
     ):
         assert await ledger.adapter.times(0, offset, seq) == expected, offset
-    assert await ledger.adapter.times(1, 2, seqs[0]) == (None, None)
+    assert await ledger.adapter.times(1, offset=2, seq=seqs[0]) == (None, None)
 
 
 async def test_hold_is_due_only_after_its_full_duration_since_commit(
     ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
     owner = await gateway(ledger.adapter)
-    event = await owner.create(event_spec(holds=Holds(60)))
+    event = await owner.create(event_spec(holds=Holds(ttl_s=60)))
     clock.ms = owner.now_ms + 30_000  # the commit happens 30 s after the request
     held = await owner.create_registration(event)
     deadline = owner.now_ms + 60_000
     assert held.hold_deadline_ms == deadline
     due = Due("org_1", event, held.id, hold_number=1, due_ms=deadline)
     clock.ms = owner.now_ms + 60_001
-    assert await ledger.adapter.due(0, clock.ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, limit=10) == []
     await owner.decide(
         owner.envelope(ChangeAnswers(held.id, held.person, dummy_payload("cmd_a"), form_version=1), event)
     )
     clock.ms = owner.now_ms + 90_000
-    assert await ledger.adapter.due(0, clock.ms, 10) == [due]
-    assert await ledger.adapter.due(0, deadline, 10) == []
-    assert await ledger.adapter.due(1, clock.ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, limit=10) == [due]
+    assert await ledger.adapter.due(0, deadline, limit=10) == []
+    assert await ledger.adapter.due(1, clock.ms, limit=10) == []
 
 
 async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
@@ -768,7 +780,7 @@ async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
 ):
     """`holds_after` finds the holds whose deadlines need correcting after a clock ran a day ahead."""
     owner = await gateway(ledger.adapter)
-    event = await owner.create(event_spec(holds=Holds(60)))
+    event = await owner.create(event_spec(holds=Holds(ttl_s=60)))
     await owner.create_registration(event)
     now_ms = owner.now_ms
     owner.now_ms += 86_400_000
@@ -779,11 +791,11 @@ async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
         Due("org_1", event, registration, hold_number=1, due_ms=deadline_ms)
         for registration in sorted((first.id, second.id))
     ]
-    assert await ledger.adapter.holds_after(0, now_ms, 10) == expected
-    assert await ledger.adapter.holds_after(0, now_ms, 1) == expected[:1]
+    assert await ledger.adapter.holds_after(0, now_ms, limit=10) == expected
+    assert await ledger.adapter.holds_after(0, now_ms, limit=1) == expected[:1]
     assert (
-        await ledger.adapter.holds_after(0, owner.now_ms, 10)
-        == await ledger.adapter.holds_after(1, now_ms, 10)
+        await ledger.adapter.holds_after(0, owner.now_ms, limit=10)
+        == await ledger.adapter.holds_after(1, now_ms, limit=10)
         == []
     )
 
@@ -792,7 +804,7 @@ async def test_hold_extension_counts_from_its_own_commit(
     ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
     owner = await gateway(ledger.adapter)
-    event = await owner.create(event_spec(holds=Holds(60)))
+    event = await owner.create(event_spec(holds=Holds(ttl_s=60)))
     clock.ms = owner.now_ms
     held, cancelled = await owner.create_registration(event), await owner.create_registration(event)
     owner.now_ms += 10_000
@@ -801,13 +813,13 @@ async def test_hold_extension_counts_from_its_own_commit(
         owner.envelope(ExtendHold(held.id, ttl_s=100), event), owner.envelope(Cancel(cancelled.id), event)
     )
     clock.ms += 99_999
-    assert await ledger.adapter.due(0, FAR_FUTURE_MS - 1, 10) == [
+    assert await ledger.adapter.due(0, FAR_FUTURE_MS - 1, limit=10) == [
         Due("org_1", event, "", hold_number=0, due_ms=event_spec().ends_ms())
     ]
     clock.ms += 1
-    due = await ledger.adapter.due(0, FAR_FUTURE_MS - 1, 10)
+    due = await ledger.adapter.due(0, FAR_FUTURE_MS - 1, limit=10)
     assert [(timer.registration, timer.hold_number) for timer in due] == [(held.id, 2), ("", 0)]
-    assert await ledger.adapter.due(0, FAR_FUTURE_MS, 1) == due[:1]
+    assert await ledger.adapter.due(0, FAR_FUTURE_MS, limit=1) == due[:1]
 
 
 async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnderTest[WholeLedger]):
@@ -817,8 +829,8 @@ async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnd
     await owner.decide(owner.envelope(CloseEvent(), closed))
     await owner.decide(owner.envelope(CreateEvent(event_spec(slug="c"), "key_hash")))
     ends_ms = event_spec().ends_ms()
-    assert await ledger.adapter.due(0, ends_ms, 10) == []
-    assert await ledger.adapter.due(0, ends_ms + 1, 10) == [
+    assert await ledger.adapter.due(0, ends_ms, limit=10) == []
+    assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == [
         Due("org_1", event, "", hold_number=0, due_ms=ends_ms) for event in sorted((opened, closed))
     ]
 
@@ -828,25 +840,27 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
 ):
     """Holds sort first, so that a full page delays the end of the event rather than its holds."""
     owner = await gateway(ledger.adapter)
-    holds = Holds(60 * 24 * 3600)
+    holds = Holds(ttl_s=60 * 24 * 3600)
     ended, ongoing = [await owner.create(event_spec(slug=slug, holds=holds)) for slug in ("a", "b")]
     clock.ms = owner.now_ms
     held, confirmed = await owner.create_registration(ended), await owner.create_registration(ended)
     await owner.create_registration(ongoing)
-    moved = event_spec(slug="a", holds=holds, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
+    earlier_spec = event_spec(
+        slug="a", holds=holds, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00"
+    )
     view = await ledger.adapter.event(ended)
     assert view is not None
-    await owner.decide(owner.envelope(ChangeEvent(moved, view.event.version), ended))
+    await owner.decide(owner.envelope(ChangeEvent(earlier_spec, view.event.version), ended))
     await owner.decide(owner.envelope(ConfirmHold(confirmed.id), ended))
-    clock.ms, ends_ms = moved.ends_ms() + 1, moved.ends_ms()
-    assert await ledger.adapter.due(0, ends_ms, 10, outlasting=True) == []
+    clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
+    assert await ledger.adapter.due(0, ends_ms, limit=10, outlasting=True) == []
     expected = [
         Due("org_1", ended, held.id, hold_number=1, due_ms=ends_ms - 1),
         Due("org_1", ended, "", hold_number=0, due_ms=ends_ms),
     ]
-    assert await ledger.adapter.due(0, ends_ms + 1, 10, outlasting=True) == expected
-    assert await ledger.adapter.due(0, ends_ms + 1, 1, outlasting=True) == expected[:1]
-    assert await ledger.adapter.due(0, ends_ms + 1, 10) == expected[1:]
+    assert await ledger.adapter.due(0, ends_ms + 1, limit=10, outlasting=True) == expected
+    assert await ledger.adapter.due(0, ends_ms + 1, limit=1, outlasting=True) == expected[:1]
+    assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == expected[1:]
 
 
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
@@ -863,26 +877,26 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     starts_ms = event_spec().starts_ms()
     first_reminder_ms, second_reminder_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
     due = [Due("org_1", event, "", hold_number=0, due_ms=first_reminder_ms, remind=True)]
-    assert await ledger.adapter.due(0, first_reminder_ms, 10) == []
-    assert await ledger.adapter.due(0, first_reminder_ms + 1, 10) == due
-    assert await ledger.adapter.due(0, starts_ms - 1, 10) == due
-    assert await ledger.adapter.due(0, starts_ms - 1, 10, reminders=False) == []
-    assert await ledger.adapter.due(0, starts_ms, 10) == []
-    assert await ledger.adapter.due(1, first_reminder_ms + 1, 10) == []
+    assert await ledger.adapter.due(0, first_reminder_ms, limit=10) == []
+    assert await ledger.adapter.due(0, first_reminder_ms + 1, limit=10) == due
+    assert await ledger.adapter.due(0, starts_ms - 1, limit=10) == due
+    assert await ledger.adapter.due(0, starts_ms - 1, limit=10, reminders=False) == []
+    assert await ledger.adapter.due(0, starts_ms, limit=10) == []
+    assert await ledger.adapter.due(1, first_reminder_ms + 1, limit=10) == []
     owner.now_ms = first_reminder_ms + 5
     changes = await owner.decide(owner.envelope(Remind(), event))
     assert [numbered.fact.kind for numbered in changes.facts] == [FactKind.EVENT_REMINDED]
     view = await ledger.adapter.event(event)
     assert view is not None and view.event.reminded_ms == first_reminder_ms + 5
-    assert await ledger.adapter.due(0, second_reminder_ms, 10) == []
-    assert await ledger.adapter.due(0, second_reminder_ms + 1, 10) == [
+    assert await ledger.adapter.due(0, second_reminder_ms, limit=10) == []
+    assert await ledger.adapter.due(0, second_reminder_ms + 1, limit=10) == [
         Due("org_1", event, "", hold_number=0, due_ms=second_reminder_ms, remind=True)
     ]
     later = event_spec(slug="a", starts_local="2027-05-01T12:00", reminders=(1,))
     await owner.decide(owner.envelope(ChangeEvent(later, view.event.version), event))
-    assert await ledger.adapter.due(0, second_reminder_ms + 1, 10) == []
+    assert await ledger.adapter.due(0, second_reminder_ms + 1, limit=10) == []
     moved_reminder_ms = second_reminder_ms + 2 * 3_600_000
-    assert await ledger.adapter.due(0, moved_reminder_ms + 1, 10) == [
+    assert await ledger.adapter.due(0, moved_reminder_ms + 1, limit=10) == [
         Due("org_1", event, "", hold_number=0, due_ms=moved_reminder_ms, remind=True)
     ]
     state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
@@ -998,9 +1012,9 @@ async def test_closed_ledger_raises_unavailable(ledger: AdapterUnderTest[WholeLe
         ledger.adapter.commit(changes),
         ledger.adapter.head(0),
         ledger.adapter.load(0, Needs(commands={"cmd"})),
-        ledger.adapter.relayed(0, TERM, 1),
+        ledger.adapter.relayed(0, TERM, seq=1),
         ledger.adapter.take_over(0, TERM, "me", LOG),
-        ledger.adapter.due(0, 1, 1),
+        ledger.adapter.due(0, before_ms=1, limit=1),
     ):
         with pytest.raises(Unavailable):
             await call
@@ -1008,10 +1022,10 @@ async def test_closed_ledger_raises_unavailable(ledger: AdapterUnderTest[WholeLe
 
 async def test_committed_batches_survive_a_reopening(lasting_ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(lasting_ledger.adapter)
-    event = await owner.create(event_spec(3, waitlist=Waitlist(5), holds=Holds(60)))
+    event = await owner.create(event_spec(3, waitlist=Waitlist(5), holds=Holds(ttl_s=60)))
     for _ in range(5):
         await owner.create_registration(event)
-    await lasting_ledger.adapter.relayed(0, TERM, 3)
+    await lasting_ledger.adapter.relayed(0, TERM, seq=3)
     before = await rows(lasting_ledger.adapter)
     owner.ledger = await lasting_ledger.reopen()
     assert await rows(owner.ledger) == before
@@ -1039,11 +1053,11 @@ async def test_accepted_erasures_are_listed_in_pages(ledger: AdapterUnderTest[Wh
     for person in ("anna", "berta"):
         await owner.decide(owner.envelope(ErasePerson(person), event))
     await owner.decide(owner.envelope(ErasePerson("carla"), "evt_nobody"))
-    first, second = await ledger.adapter.erasures(0, -1, 10)
+    first, second = await ledger.adapter.erasures(0, after_offset=-1, limit=10)
     assert [first[1:], second[1:]] == [(event, "anna"), (event, "berta")]
-    assert await ledger.adapter.erasures(0, -1, 1) == [first]
-    assert await ledger.adapter.erasures(0, first[0], 10) == [second]
-    assert await ledger.adapter.erasures(1, -1, 10) == []
+    assert await ledger.adapter.erasures(0, after_offset=-1, limit=1) == [first]
+    assert await ledger.adapter.erasures(0, first[0], limit=10) == [second]
+    assert await ledger.adapter.erasures(1, after_offset=-1, limit=10) == []
 
 
 async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(

@@ -1,8 +1,7 @@
 """Conformance tests for `Log`, the partitioned, append-only log of commands.
 
 Offsets have no gaps, and records are durable before they are acknowledged or read. The `log` fixture provides
-each implementation with two partitions, and `lasting_log` only the persistent ones. The arguments of `read`
-are the partition, the offset, the maximum count and the seconds to wait.
+each implementation with two partitions. The first argument of its methods is the partition.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ async def test_appended_records_are_read_back_unchanged(log: AdapterUnderTest[Lo
         assert first.append_ms <= second.append_ms
     else:
         assert (first.append_ms, second.append_ms) == (clock.ms - 5, clock.ms)
-    first_read, second_read = await log.adapter.read(0, 0, 10, 0)
+    first_read, second_read = await log.adapter.read(0, offset=0, max_records=10, wait_s=0)
     assert (first_read.offset, first_read.value, first_read.trace, first_read.reply_to) == (
         0,
         b"\x00one",
@@ -61,7 +60,7 @@ async def test_concurrent_appends_get_gapless_offsets(log: AdapterUnderTest[Log]
     assert sorted(ack.offset for ack in appended) == list(range(len(sent)))
     by_offset: dict[int, bytes] = {}
     offset = 0
-    while page := await log.adapter.read(0, offset, 500, 0):
+    while page := await log.adapter.read(0, offset, max_records=500, wait_s=0):
         by_offset |= {record.offset: record.value for record in page}
         offset = page[-1].offset + 1
     assert [by_offset[ack.offset] for ack in appended] == [record.value for record in sent]
@@ -80,18 +79,18 @@ async def test_read_is_limited_by_count_and_bytes_but_returns_at_least_one_recor
     large = b"x" * limits.RECORD_MAX_BYTES
     count = limits.READ_BATCH_MAX_BYTES // len(large) + 2
     await asyncio.gather(*(log.adapter.append(0, Record(large)) for _ in range(count)))
-    assert len(await log.adapter.read(0, 0, 7, 0)) == 7
-    page = await log.adapter.read(0, 0, 10_000, 0)
+    assert len(await log.adapter.read(0, offset=0, max_records=7, wait_s=0)) == 7
+    page = await log.adapter.read(0, offset=0, max_records=10_000, wait_s=0)
     assert 1 <= len(page) < count
     assert sum(len(record.value) for record in page) <= limits.READ_BATCH_MAX_BYTES
     await log.adapter.append(1, Record(b"y" * limits.READ_BATCH_MAX_BYTES))
-    assert len(await log.adapter.read(1, 0, 10, 0)) == 1
+    assert len(await log.adapter.read(1, offset=0, max_records=10, wait_s=0)) == 1
 
 
 async def test_read_at_the_end_waits_for_an_append_or_times_out(log: AdapterUnderTest[Log]):
-    assert await log.adapter.read(0, 0, 10, 0.01) == []
-    reading = asyncio.create_task(log.adapter.read(0, 0, 10, 60))
-    other_partition = asyncio.create_task(log.adapter.read(1, 0, 10, 60))
+    assert await log.adapter.read(0, offset=0, max_records=10, wait_s=0.01) == []
+    reading = asyncio.create_task(log.adapter.read(0, offset=0, max_records=10, wait_s=60))
+    other_partition = asyncio.create_task(log.adapter.read(1, offset=0, max_records=10, wait_s=60))
     await asyncio.sleep(0)
     await log.adapter.append(0, Record(b"now"))
     assert [record.value for record in await reading] == [b"now"]
@@ -101,10 +100,10 @@ async def test_read_at_the_end_waits_for_an_append_or_times_out(log: AdapterUnde
 
 async def test_reading_outside_the_log_raises_mismatch(log: AdapterUnderTest[Log]):
     await log.adapter.append(0, Record(b"only"))
-    assert await log.adapter.read(0, 1, 10, 0) == []
+    assert await log.adapter.read(0, offset=1, max_records=10, wait_s=0) == []
     for offset in (-1, 2, 100):
         with pytest.raises(Mismatch, match="restore") as raised:
-            await log.adapter.read(0, offset, 10, 0)
+            await log.adapter.read(0, offset, max_records=10, wait_s=0)
         assert isinstance(raised.value, LogBehind) is (offset > 0), "a short log may only be lagging"
 
 
@@ -126,7 +125,7 @@ async def test_cancelled_append_does_not_affect_other_appends(log: AdapterUnderT
         append.cancel()
     results = await asyncio.gather(*appends, return_exceptions=True)
     last = await log.adapter.append(0, Record(b"last"))
-    stored = await log.adapter.read(0, 0, 1_000, 0)
+    stored = await log.adapter.read(0, offset=0, max_records=1_000, wait_s=0)
     assert [record.offset for record in stored] == list(range(len(stored)))
     assert stored[-1].offset == last.offset
     for number, result in enumerate(results):
@@ -135,7 +134,7 @@ async def test_cancelled_append_does_not_affect_other_appends(log: AdapterUnderT
 
 
 async def test_cancelled_read_does_not_affect_other_readers(log: AdapterUnderTest[Log]):
-    reads = [asyncio.create_task(log.adapter.read(0, 0, 10, 60)) for _ in range(2)]
+    reads = [asyncio.create_task(log.adapter.read(0, offset=0, max_records=10, wait_s=60)) for _ in range(2)]
     await asyncio.sleep(0)
     reads[0].cancel()
     await log.adapter.append(0, Record(b"now"))
@@ -153,7 +152,7 @@ async def test_closing_completes_pending_appends(lasting_log: AdapterUnderTest[L
 
 
 async def test_closed_log_raises_unavailable(log: AdapterUnderTest[Log]):
-    waiting = asyncio.create_task(log.adapter.read(0, 0, 10, 60))
+    waiting = asyncio.create_task(log.adapter.read(0, offset=0, max_records=10, wait_s=60))
     await asyncio.sleep(0)
     await log.adapter.close()
     await log.adapter.close()
@@ -162,7 +161,7 @@ async def test_closed_log_raises_unavailable(log: AdapterUnderTest[Log]):
     with pytest.raises(Unavailable):
         await log.adapter.append(0, Record(b"late"))
     with pytest.raises(Unavailable):
-        await log.adapter.read(0, 0, 10, 0)
+        await log.adapter.read(0, offset=0, max_records=10, wait_s=0)
 
 
 async def test_acknowledged_records_survive_a_reopening(lasting_log: AdapterUnderTest[Log]):

@@ -1,8 +1,8 @@
 """Tests that notice stores hand out the mails about one purchase in chronological order.
 
-A notice is a queued mail or webhook. `plan` stores notices, `claim(now_ms, limit, lease_ms)` leases those
-that are due, and `finish` records the results. A `thread` orders a mail together with those of a given
-registration. The later tests cover the mail budget (a sending quota) and bounces.
+A notice is a queued mail or webhook. `claim` leases those that are due, and `finish` records the results. A
+`thread` orders a mail together with those of a given registration. The later tests cover the mail budget (a
+sending quota) and bounces.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ async def claimed_at(store: Notices, now_ms: int, limit: int = 10) -> list[Notic
 async def sent_in_rounds(store: Notices, now_ms: int) -> list[list[Notice]]:
     """Claim and send until nothing is due, and return the notices of each claim."""
     rounds = []
-    while claims := await store.claim(now_ms, 10, LEASE_MS):
+    while claims := await store.claim(now_ms, limit=10, lease_ms=LEASE_MS):
         rounds.append([claim.notice for claim in claims])
         await store.finish([result(claim, NoticeStatus.ACCEPTED) for claim in claims])
     return rounds
@@ -45,27 +45,27 @@ async def test_mail_in_flight_blocks_only_later_mails_to_the_same_recipient(
     first, second, third = notice(1), notice(2), notice(3)
     guest = replace(notice(4, "guest"), registration=first.registration)
     await plan(notices.adapter, first, second, third, guest, notice(5, "ben"))
-    (claim,) = await notices.adapter.claim(200, 1, LEASE_MS)
-    assert await claimed_at(notices.adapter, 200, 2) == [guest, notice(5, "ben")]
-    assert await claimed_at(notices.adapter, 200) == []
+    (claim,) = await notices.adapter.claim(now_ms=200, limit=1, lease_ms=LEASE_MS)
+    assert await claimed_at(notices.adapter, now_ms=200, limit=2) == [guest, notice(5, "ben")]
+    assert await claimed_at(notices.adapter, now_ms=200) == []
     await notices.adapter.finish([result(claim, NoticeStatus.REFUSED)])
-    assert await sent_in_rounds(notices.adapter, 600) == [[second], [third]]
+    assert await sent_in_rounds(notices.adapter, now_ms=600) == [[second], [third]]
 
 
 async def test_concurrent_dispatchers_claim_only_the_first_mail_of_an_order(
     notices: AdapterUnderTest[Notices],
 ):
     await plan(notices.adapter, *(notice(seq) for seq in range(1, 9)))
-    claims = await asyncio.gather(*(claimed_at(notices.adapter, 200, 1) for _ in range(4)))
+    claims = await asyncio.gather(*(claimed_at(notices.adapter, now_ms=200, limit=1) for _ in range(4)))
     assert [mail for mails in claims for mail in mails] == [notice(1)]
 
 
 async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: AdapterUnderTest[Notices]):
     """At time 600, the retry is exactly `MAIL_ORDER_WAIT_MS` away, so the second mail still waits."""
     await plan(notices.adapter, notice(1), notice(2))
-    (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
+    (claim,) = await notices.adapter.claim(now_ms=200, limit=10, lease_ms=LEASE_MS)
     await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 600)])
-    assert await claimed_at(notices.adapter, 600) == []
+    assert await claimed_at(notices.adapter, now_ms=600) == []
     assert await sent_in_rounds(notices.adapter, limits.MAIL_ORDER_WAIT_MS + 600) == [
         [notice(1)],
         [notice(2)],
@@ -74,26 +74,26 @@ async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: Adap
 
 async def test_mail_retried_beyond_the_wait_limit_is_overtaken(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1), notice(2))
-    (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
+    (claim,) = await notices.adapter.claim(now_ms=200, limit=10, lease_ms=LEASE_MS)
     await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 601)])
-    assert await claimed_at(notices.adapter, 600) == [notice(2)]
+    assert await claimed_at(notices.adapter, now_ms=600) == [notice(2)]
 
 
 async def test_repeatedly_requeued_mail_is_eventually_overtaken(notices: AdapterUnderTest[Notices]):
     """Requeuing uses up no attempts, so the mail could otherwise block later ones forever."""
     await plan(notices.adapter, notice(1), notice(2))
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX):
-        (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
+        (claim,) = await notices.adapter.claim(now_ms=200, limit=10, lease_ms=LEASE_MS)
         await notices.adapter.finish(
-            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, "", at_ms=200, next_ms=200)]
+            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, detail="", at_ms=200, next_ms=200)]
         )
-    assert notice(2) in await claimed_at(notices.adapter, 200)
+    assert notice(2) in await claimed_at(notices.adapter, now_ms=200)
 
 
 async def test_held_mails_and_future_reminders_block_nothing(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1), notice(2, created_ms=5_000), notice(3, created_ms=150))
-    await notices.adapter.hold(0, 1)
-    assert await claimed_at(notices.adapter, 200) == [notice(3, created_ms=150)]
+    await notices.adapter.hold(0, upto_seq=1)
+    assert await claimed_at(notices.adapter, now_ms=200) == [notice(3, created_ms=150)]
 
 
 async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(
@@ -111,17 +111,17 @@ async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(
     )
     refunded = notice(2, created_ms=130)
     store, action = deliveries.adapter, AdminAction(AdminActionKind.DIRECT_MAIL, "org", created_ms=120, seq=1)
-    await store.carry_out(action, Progress(), 120, [direct])
-    await store.record(1, 0, 1, Planned([rebooked]))
+    await store.carry_out(action, Progress(), now_ms=120, notices=[direct])
+    await store.record(1, after_seq=0, upto_seq=1, planned=Planned([rebooked]))
     await plan(store, bought, refunded)
-    assert await sent_in_rounds(store, 200) == [[bought], [rebooked], [direct], [refunded]]
+    assert await sent_in_rounds(store, now_ms=200) == [[bought], [rebooked], [direct], [refunded]]
 
 
 async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices: AdapterUnderTest[Notices]):
     webhooks = [replace(notice(seq), channel="webhook") for seq in (1, 2)]
     sign_ins = [replace(notice(seq, "test"), registration="") for seq in (3, 4)]
     await plan(notices.adapter, *webhooks, *sign_ins, notice(5))
-    assert len(await claimed_at(notices.adapter, 200)) == 5
+    assert len(await claimed_at(notices.adapter, now_ms=200)) == 5
 
 
 async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
@@ -134,11 +134,14 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     """
     store, kinds = deliveries.adapter, [*ANNOUNCEMENTS, "held"]
     deferred, offers, messages = (
-        [replace(notice(10 * turn + seq, kind), kind=later or kind) for seq, kind in enumerate(kinds, 1)]
-        for turn, later in enumerate(("", "promoted", "message"))
+        [
+            replace(notice(10 * batch + seq, kind), kind=kind_override or kind)
+            for seq, kind in enumerate(kinds, 1)
+        ]
+        for batch, kind_override in enumerate(("", "promoted", "message"))
     )
     await plan(store, *deferred, *offers, *messages)
-    claims = await store.claim(200, 10, LEASE_MS)
+    claims = await store.claim(now_ms=200, limit=10, lease_ms=LEASE_MS)
     await store.finish(
         [
             Result(
@@ -152,12 +155,12 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
             for claim in claims
         ]
     )
-    assert await sent_in_rounds(store, 600) == [offers[:-1]]
+    assert await sent_in_rounds(store, now_ms=600) == [offers[:-1]]
     assert await store.over_budget("email") == len(kinds)
     assert await store.pending_details("email", "org") == {OVER_BUDGET: len(kinds), "": len(messages) + 1}
     assert await store.pending_details("email", "other") == {}
-    await store.resume("email", 700)
-    assert await sent_in_rounds(store, 700) == [deferred, [offers[-1], *messages[:-1]], messages[-1:]]
+    await store.resume("email", now_ms=700)
+    assert await sent_in_rounds(store, now_ms=700) == [deferred, [offers[-1], *messages[:-1]], messages[-1:]]
 
 
 async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: AdapterUnderTest[WholeNotices]):
@@ -174,7 +177,7 @@ async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: Adapte
 async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: AdapterUnderTest[WholeNotices]):
     store = deliveries.adapter
     await plan(store, notice(1), notice(2))
-    (claim,) = await store.claim(200, 1, LEASE_MS)
+    (claim,) = await store.claim(now_ms=200, limit=1, lease_ms=LEASE_MS)
     await store.finish([result(claim, NoticeStatus.ACCEPTED)])
     for seq in (1, 1, 2):
         await store.mark_returned(notice(seq).id, "it came back")
@@ -189,10 +192,10 @@ async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(
 ):
     store = deliveries.adapter
     await plan(store, notice(1))
-    (claim,) = await store.claim(200, 1, LEASE_MS)
+    (claim,) = await store.claim(now_ms=200, limit=1, lease_ms=LEASE_MS)
     await store.mark_returned(notice(1).id, "it came back")
     assert await store.finish([result(claim, NoticeStatus.ACCEPTED)]) == 0
-    assert not await store.claim(200 + 2 * LEASE_MS, 1, LEASE_MS)
+    assert not await store.claim(now_ms=200 + 2 * LEASE_MS, limit=1, lease_ms=LEASE_MS)
     assert {status: count for status, count in (await store.counts()).items() if count} == {"refused": 1}
 
 
@@ -201,14 +204,14 @@ async def test_retry_after_a_bounce_is_not_cancelled_by_a_late_result(
 ):
     store = deliveries.adapter
     await plan(store, notice(1), notice(2, "ben"))
-    accepted, attempting = await store.claim(200, 2, LEASE_MS)
+    accepted, attempting = await store.claim(now_ms=200, limit=2, lease_ms=LEASE_MS)
     await store.finish([result(accepted, NoticeStatus.ACCEPTED)])
     for claim in accepted, attempting:
-        await store.mark_returned(claim.notice.id, "bounce: sending limit", 900)
+        await store.mark_returned(claim.notice.id, "bounce: sending limit", due_ms=900)
     assert await store.finish([result(attempting, NoticeStatus.ACCEPTED)]) == 0
     assert {status: count for status, count in (await store.counts()).items() if count} == {"pending": 2}
-    assert not await store.claim(899, 2, LEASE_MS)
-    assert len(await store.claim(900, 2, LEASE_MS)) == 2
+    assert not await store.claim(now_ms=899, limit=2, lease_ms=LEASE_MS)
+    assert len(await store.claim(now_ms=900, limit=2, lease_ms=LEASE_MS)) == 2
 
 
 async def test_backlog_age_ignores_mails_waiting_for_an_organizers_own_budget(
@@ -217,7 +220,7 @@ async def test_backlog_age_ignores_mails_waiting_for_an_organizers_own_budget(
     """The age triggers an operator alert, which is only wanted for the deployment's budget."""
     store = deliveries.adapter
     await plan(store, notice(1), replace(notice(2, "ben"), own_account=True))
-    for claim in await store.claim(200, 10, LEASE_MS):
+    for claim in await store.claim(now_ms=200, limit=10, lease_ms=LEASE_MS):
         await store.finish(
             [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, OVER_BUDGET, at_ms=200, next_ms=900)]
         )

@@ -26,7 +26,7 @@ async def test_saved_members_are_found_by_id_organizer_and_address(members):
     assert await store.by_address("a1") == [ADA, ADA_ELSEWHERE]
     await store.save(Member("mem_2", "acme", Role.MANAGER, created_ms=2))
     assert (await store.member("mem_2")).role is Role.MANAGER
-    assert await store.by_address("") == [], "an empty address must match no member"
+    assert await store.by_address(address="") == [], "an empty address must match no member"
 
 
 async def test_a_sign_in_link_works_once(members):
@@ -45,7 +45,11 @@ async def test_adding_a_sign_in_link_deletes_long_expired_links(members):
         SignIn("new", ADA.id, kept_ms + 2),
     ):
         await members.adapter.add_sign_in(link)
-    assert [await members.adapter.sign_in(token) is not None for token in ("old", "kept", "new")] == [0, 1, 1]
+    assert [await members.adapter.sign_in(token) is not None for token in ("old", "kept", "new")] == [
+        False,
+        True,
+        True,
+    ]
 
 
 async def test_sessions_end_individually_or_when_their_member_is_removed(members):
@@ -56,7 +60,7 @@ async def test_sessions_end_individually_or_when_their_member_is_removed(members
     for record in (*sessions, Session("other", BO.id, created_ms=1, seen_ms=1)):
         await store.add_session(record)
     await store.add_sign_in(SignIn("link", ADA.id, expires_ms=99))
-    await store.seen("s0", 50)
+    await store.seen("s0", seen_ms=50)
     assert [session.token for session in await store.sessions(ADA.id)] == ["s0", "s2", "s1"]
     assert [await store.end_session("s1") for _ in range(2)] == [True, False]
     assert [await store.remove(ADA.id) for _ in range(2)] == [True, False]

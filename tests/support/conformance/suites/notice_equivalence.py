@@ -101,8 +101,19 @@ class RandomOperations:
         expires_ms = self.now_ms + self.random.randrange(3_000) if self._seldom() else None
         return Notice(
             notice_id(0, self.seq, recipient, channel),
-            *("org", self.random.choice(EVENTS), 0, self.seq, "kind", f"reg_{recipient}", recipient, channel),
-            *("key", created_ms, "", expires_ms, self.ordered and recipient == "hook_1"),
+            "org",
+            self.random.choice(EVENTS),
+            partition=0,
+            seq=self.seq,
+            kind="kind",
+            registration=f"reg_{recipient}",
+            recipient=recipient,
+            channel=channel,
+            key_id="key",
+            created_ms=created_ms,
+            trace="",
+            expires_ms=expires_ms,
+            ordered=self.ordered and recipient == "hook_1",
             thread="" if is_webhook or not self._seldom() else f"reg_{PEOPLE[0]}",
         )
 
@@ -137,18 +148,29 @@ class RandomOperations:
     def _result(self, claimed: Claimed) -> Result:
         outcome = self.random.choice(list(STATUSES_BY_OUTCOME))
         status = self.random.choice(STATUSES_BY_OUTCOME[outcome])
-        waits = status is NoticeStatus.PENDING or (status is NoticeStatus.UNKNOWN and not self._seldom())
-        next_ms = self.now_ms + self.random.randrange(1_000) if waits else None
-        tried = "" if status is NoticeStatus.PENDING and self._seldom() else str(outcome)
+        is_retried = status is NoticeStatus.PENDING or (status is NoticeStatus.UNKNOWN and not self._seldom())
+        next_ms = self.now_ms + self.random.randrange(1_000) if is_retried else None
+        attempt_outcome = "" if status is NoticeStatus.PENDING and self._seldom() else str(outcome)
         bounced = "hash" if outcome is Sent.REFUSED and self._seldom() else ""
-        head = (claimed.notice.id, claimed.fence, status, "said so", self.now_ms, next_ms, tried)
-        return Result(*head, self.now_ms - 5, 200, "hello", bounced)
+        return Result(
+            claimed.notice.id,
+            claimed.fence,
+            status,
+            "said so",
+            self.now_ms,
+            next_ms,
+            attempt_outcome,
+            self.now_ms - 5,
+            code=200,
+            excerpt="hello",
+            bounced=bounced,
+        )
 
     async def change_target(self) -> None:
         """Apply a random circuit breaker transition to a target."""
         name, change = (
             self.random.choice(TARGETS),
-            self.random.choice(BREAKER_TRANSITIONS[2 * self.ordered :]),
+            self.random.choice(BREAKER_TRANSITIONS[2:] if self.ordered else BREAKER_TRANSITIONS),
         )
         await self.call_all(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
 
@@ -218,7 +240,7 @@ def _comparable_target(target: Target) -> Target:
 
 async def _snapshot(store: WholeNotices) -> list[Any]:
     """Return a store's observable state, without planning times, which come from its own clock."""
-    stored = await store.search(NoticeFilter(), None, 10_000)
+    stored = await store.search(NoticeFilter(), before=None, limit=10_000)
     targets = [_comparable_target(target) for target in await store.targets()]
     return [
         [
@@ -236,7 +258,7 @@ async def _snapshot(store: WholeNotices) -> list[Any]:
         [target for target in targets if target != Target(target.name)],
         await store.counts(),
         [(queue.target, queue.channel, queue.waiting) for queue in await store.backlog()],
-        await store.bounces("org", "", 10),
+        await store.bounces("org", after="", limit=10),
         await store.unknown_attempts(),
         await store.held(),
     ]

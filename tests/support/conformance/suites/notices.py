@@ -40,15 +40,18 @@ async def status_of(store: Notices, wanted: Notice) -> tuple[NoticeStatus, int, 
 
 async def test_notices_and_position_are_recorded_together_per_partition(notices: AdapterUnderTest[Notices]):
     assert await notices.adapter.position(0) == 0
-    assert await notices.adapter.record(0, 0, 5, Planned([notice(3), notice(5)])) == []
+    assert (
+        await notices.adapter.record(0, after_seq=0, upto_seq=5, planned=Planned([notice(3), notice(5)]))
+        == []
+    )
     assert (await notices.adapter.position(0), await notices.adapter.position(1)) == (5, 0)
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 2}
-    await notices.adapter.record(1, 0, 2, Planned())
+    await notices.adapter.record(1, after_seq=0, upto_seq=2, planned=Planned())
     assert await notices.adapter.position(1) == 2
 
 
 async def test_planner_with_a_stale_position_is_fenced(notices: AdapterUnderTest[Notices]):
-    await notices.adapter.record(0, 0, 5, Planned())
+    await notices.adapter.record(0, after_seq=0, upto_seq=5, planned=Planned())
     for after in (0, 4, 6):
         with pytest.raises(Fenced):
             await notices.adapter.record(
@@ -58,26 +61,31 @@ async def test_planner_with_a_stale_position_is_fenced(notices: AdapterUnderTest
                 Planned([notice(9)], [FanOut(partition=0, seq=9, organizer="o", event="e", kind="k")]),
             )
     with pytest.raises(Fenced):
-        await notices.adapter.record(7, 1, 2, Planned([notice(9)]))
+        await notices.adapter.record(7, after_seq=1, upto_seq=2, planned=Planned([notice(9)]))
     assert (await notices.adapter.position(0), await notices.adapter.position(7)) == (5, 0)
     assert await notices.adapter.counts() == ZERO_COUNTS
-    assert await notices.adapter.jobs(10) == []
+    assert await notices.adapter.jobs(limit=10) == []
 
 
 async def test_only_one_concurrent_planner_advances_the_position(notices: AdapterUnderTest[Notices]):
-    moves = [notices.adapter.record(0, 0, 1, Planned([notice(1, f"person-{n}")])) for n in range(5)]
-    results = await asyncio.gather(*moves, return_exceptions=True)
+    writes = [
+        notices.adapter.record(0, after_seq=0, upto_seq=1, planned=Planned([notice(1, f"person-{n}")]))
+        for n in range(5)
+    ]
+    results = await asyncio.gather(*writes, return_exceptions=True)
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 4
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 1}
 
 
 async def test_duplicate_notice_is_neither_stored_nor_retried(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1))
-    (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    (claimed,) = await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
     await notices.adapter.finish([result(claimed, NoticeStatus.ACCEPTED)])
     await plan(notices.adapter, notice(1), replace(notice(1), id="ntc_other"), notice(2))
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.ACCEPTED: 1, NoticeStatus.PENDING: 1}
-    assert [lease.notice.seq for lease in await notices.adapter.claim(100, 10, LEASE_MS)] == [2]
+    assert [
+        lease.notice.seq for lease in await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
+    ] == [2]
 
 
 async def test_notices_are_claimed_in_order_of_due_time(notices: AdapterUnderTest[Notices]):
@@ -85,9 +93,9 @@ async def test_notices_are_claimed_in_order_of_due_time(notices: AdapterUnderTes
         notices.adapter, notice(1, created_ms=300), notice(2, created_ms=100), notice(3, created_ms=200)
     )
     await plan(notices.adapter, notice(4, created_ms=100))
-    assert await notices.adapter.claim(99, 10, LEASE_MS) == []
-    first = await notices.adapter.claim(250, 2, LEASE_MS)
-    second = await notices.adapter.claim(250, 2, LEASE_MS)
+    assert await notices.adapter.claim(now_ms=99, limit=10, lease_ms=LEASE_MS) == []
+    first = await notices.adapter.claim(now_ms=250, limit=2, lease_ms=LEASE_MS)
+    second = await notices.adapter.claim(now_ms=250, limit=2, lease_ms=LEASE_MS)
     assert [lease.notice for lease in (*first, *second)] == [
         notice(2, created_ms=100),
         notice(4, created_ms=100),
@@ -104,12 +112,16 @@ async def test_notices_are_claimed_in_order_of_due_time(notices: AdapterUnderTes
 async def test_urgent_mails_are_claimed_before_older_mails(notices: AdapterUnderTest[Notices], kind: str):
     urgent = replace(notice(9, created_ms=3_000), kind=kind)
     await plan(notices.adapter, *(notice(number, created_ms=2_000) for number in range(5)), urgent)
-    assert [lease.notice for lease in await notices.adapter.claim(3_000, 1, LEASE_MS)] == [urgent]
+    assert [
+        lease.notice for lease in await notices.adapter.claim(now_ms=3_000, limit=1, lease_ms=LEASE_MS)
+    ] == [urgent]
 
 
 async def test_concurrent_claims_get_different_notices(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, *(notice(1, f"person-{number}") for number in range(30)))
-    claims = await asyncio.gather(*(notices.adapter.claim(100, 7, LEASE_MS) for _ in range(6)))
+    claims = await asyncio.gather(
+        *(notices.adapter.claim(now_ms=100, limit=7, lease_ms=LEASE_MS) for _ in range(6))
+    )
     ids = [lease.notice.id for claim in claims for lease in claim]
     assert len(ids) == len(set(ids)) == 30
 
@@ -117,24 +129,27 @@ async def test_concurrent_claims_get_different_notices(notices: AdapterUnderTest
 async def test_result_finishes_a_notice_or_schedules_a_retry(notices: AdapterUnderTest[Notices]):
     first, second, third = (notice(seq) for seq in (1, 2, 3))
     await plan(notices.adapter, first, second, third)
-    claimed = {lease.notice.seq: lease for lease in await notices.adapter.claim(100, 10, LEASE_MS)}
+    claimed = {
+        lease.notice.seq: lease
+        for lease in await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
+    }
     recorded = await notices.adapter.finish(
         [
             result(claimed[1], NoticeStatus.ACCEPTED, detail="250 ok"),
-            result(claimed[2], NoticeStatus.PENDING, 900, "421 busy"),
-            result(claimed[3], NoticeStatus.UNKNOWN, 800, "no answer"),
+            result(claimed[2], NoticeStatus.PENDING, next_ms=900, detail="421 busy"),
+            result(claimed[3], NoticeStatus.UNKNOWN, next_ms=800, detail="no answer"),
         ]
     )
     assert recorded == 3
     assert await status_of(notices.adapter, first) == (NoticeStatus.ACCEPTED, 1, "250 ok")
     assert await status_of(notices.adapter, second) == (NoticeStatus.PENDING, 1, "421 busy")
     assert await status_of(notices.adapter, third) == (NoticeStatus.UNKNOWN, 1, "no answer")
-    assert await notices.adapter.claim(799, 10, LEASE_MS) == []
-    retries = await notices.adapter.claim(900, 10, LEASE_MS)
+    assert await notices.adapter.claim(now_ms=799, limit=10, lease_ms=LEASE_MS) == []
+    retries = await notices.adapter.claim(now_ms=900, limit=10, lease_ms=LEASE_MS)
     assert [(lease.notice.seq, lease.attempt) for lease in retries] == [(3, 2), (2, 2)]
     ended = [result(retries[0], NoticeStatus.DEAD), result(retries[1], NoticeStatus.REFUSED)]
     assert await notices.adapter.finish(ended) == 2
-    assert await notices.adapter.claim(10**12, 10, LEASE_MS) == []
+    assert await notices.adapter.claim(now_ms=10**12, limit=10, lease_ms=LEASE_MS) == []
     assert await notices.adapter.counts() == ZERO_COUNTS | {
         NoticeStatus.ACCEPTED: 1,
         NoticeStatus.DEAD: 1,
@@ -147,12 +162,12 @@ async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(
 ):
     """A claim with the limit 0 takes nothing, but marks expired leases as unknown."""
     await plan(notices.adapter, notice(1))
-    (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
-    assert await notices.adapter.claim(100 + LEASE_MS - 1, 10, LEASE_MS) == []
-    assert await notices.adapter.claim(100 + LEASE_MS, 0, LEASE_MS) == []
+    (first,) = await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
+    assert await notices.adapter.claim(now_ms=100 + LEASE_MS - 1, limit=10, lease_ms=LEASE_MS) == []
+    assert await notices.adapter.claim(now_ms=100 + LEASE_MS, limit=0, lease_ms=LEASE_MS) == []
     assert await status_of(notices.adapter, notice(1)) == (NoticeStatus.UNKNOWN, 1, "")
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.UNKNOWN: 1}
-    (second,) = await notices.adapter.claim(100 + LEASE_MS, 10, LEASE_MS)
+    (second,) = await notices.adapter.claim(now_ms=100 + LEASE_MS, limit=10, lease_ms=LEASE_MS)
     assert second.attempt == 2
     assert second.fence > first.fence
     assert await notices.adapter.finish([result(first, NoticeStatus.REFUSED)]) == 0
@@ -162,8 +177,8 @@ async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(
 
 async def test_late_result_counts_if_the_notice_was_not_reclaimed(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1))
-    (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
-    await notices.adapter.claim(100 + LEASE_MS, 0, LEASE_MS)
+    (first,) = await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
+    await notices.adapter.claim(now_ms=100 + LEASE_MS, limit=0, lease_ms=LEASE_MS)
     assert await notices.adapter.finish([result(first, NoticeStatus.ACCEPTED)]) == 1
     assert await notices.adapter.finish([result(first, NoticeStatus.DEAD)]) == 0
     assert (
@@ -178,7 +193,7 @@ async def test_late_result_counts_if_the_notice_was_not_reclaimed(notices: Adapt
 
 async def test_a_result_given_twice_in_one_call_counts_once(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1))
-    (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    (claimed,) = await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
     both = [result(claimed, NoticeStatus.ACCEPTED), result(claimed, NoticeStatus.DEAD)]
     assert await notices.adapter.finish(both) == 1
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.ACCEPTED: 1}
@@ -188,12 +203,14 @@ async def test_erasure_suppresses_a_persons_unsent_notices(notices: AdapterUnder
     to_anna = [notice(seq) for seq in (1, 2, 3)]
     others = [notice(1, "berta"), replace(notice(4, event="evt_2"), registration="reg_other")]
     await plan(notices.adapter, to_anna[0])
-    (sent,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    (sent,) = await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
     await notices.adapter.finish([result(sent, NoticeStatus.ACCEPTED)])
     await plan(notices.adapter, to_anna[1])
-    (in_flight,) = await notices.adapter.claim(100, 10, LEASE_MS)
+    (in_flight,) = await notices.adapter.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
     await plan(notices.adapter, to_anna[2], *others)
-    forgotten = await notices.adapter.record(0, 3, 4, Planned(erased=[("evt", "anna"), ("evt", "nobody")]))
+    forgotten = await notices.adapter.record(
+        0, after_seq=3, upto_seq=4, planned=Planned(erased=[("evt", "anna"), ("evt", "nobody")])
+    )
     assert forgotten == [mail.id for mail in to_anna]
     assert [(await status_of(notices.adapter, mail))[0] for mail in to_anna] == [
         NoticeStatus.ACCEPTED,
@@ -201,24 +218,29 @@ async def test_erasure_suppresses_a_persons_unsent_notices(notices: AdapterUnder
         NoticeStatus.SUPPRESSED,
     ]
     assert await notices.adapter.finish([result(in_flight, NoticeStatus.ACCEPTED)]) == 0
-    assert [lease.notice.id for lease in await notices.adapter.claim(10**12, 10, LEASE_MS)] == [
-        mail.id for mail in others
-    ]
+    assert [
+        lease.notice.id for lease in await notices.adapter.claim(now_ms=10**12, limit=10, lease_ms=LEASE_MS)
+    ] == [mail.id for mail in others]
 
 
 async def test_erasure_can_be_repeated_without_advancing_the_position(notices: AdapterUnderTest[Notices]):
-    assert await notices.adapter.record(0, 0, 0, Planned(erased=[("evt", "anna")])) == []
+    assert (
+        await notices.adapter.record(0, after_seq=0, upto_seq=0, planned=Planned(erased=[("evt", "anna")]))
+        == []
+    )
     await plan(notices.adapter, notice(1))
     for _ in range(2):
-        assert await notices.adapter.record(0, 1, 1, Planned(erased=[("evt", "anna")])) == [notice(1).id]
+        assert await notices.adapter.record(
+            0, after_seq=1, upto_seq=1, planned=Planned(erased=[("evt", "anna")])
+        ) == [notice(1).id]
         assert await notices.adapter.position(0) == 1
     with pytest.raises(Fenced):
-        await notices.adapter.record(0, 0, 0, Planned(erased=[("evt", "anna")]))
+        await notices.adapter.record(0, after_seq=0, upto_seq=0, planned=Planned(erased=[("evt", "anna")]))
 
 
 async def test_erasure_suppresses_notices_of_the_same_batch(notices: AdapterUnderTest[Notices]):
     planned = Planned([notice(1), notice(2, "berta")], erased=[("evt", "anna")])
-    assert await notices.adapter.record(0, 0, 2, planned) == [notice(1).id]
+    assert await notices.adapter.record(0, after_seq=0, upto_seq=2, planned=planned) == [notice(1).id]
     assert await notices.adapter.counts() == ZERO_COUNTS | {
         NoticeStatus.PENDING: 1,
         NoticeStatus.SUPPRESSED: 1,
@@ -229,31 +251,35 @@ async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: Ad
     job = FanOut(partition=0, seq=7, organizer="org", event="evt", kind="event.cancelled", trace="t")
     await notices.adapter.record(
         0,
-        0,
-        7,
-        Planned(jobs=[job, FanOut(partition=0, seq=8, organizer="org", event="evt", kind="event.changed")]),
+        after_seq=0,
+        upto_seq=7,
+        planned=Planned(
+            jobs=[job, FanOut(partition=0, seq=8, organizer="org", event="evt", kind="event.changed")]
+        ),
     )
-    assert [pending.seq for pending in await notices.adapter.jobs(10)] == [7, 8]
-    assert await notices.adapter.jobs(1) == [job]
-    await notices.adapter.advance(job, 20, [notice(7, "anna"), notice(7, "berta")])
-    (moved,) = await notices.adapter.jobs(1)
-    assert moved == replace(job, after_arrival=20)
-    await notices.adapter.advance(moved, None, [notice(7, "carla"), notice(7, "anna")])
-    assert [pending.seq for pending in await notices.adapter.jobs(10)] == [8]
+    assert [pending.seq for pending in await notices.adapter.jobs(limit=10)] == [7, 8]
+    assert await notices.adapter.jobs(limit=1) == [job]
+    await notices.adapter.advance(job, upto_arrival=20, notices=[notice(7, "anna"), notice(7, "berta")])
+    (advanced_job,) = await notices.adapter.jobs(limit=1)
+    assert advanced_job == replace(job, after_arrival=20)
+    await notices.adapter.advance(
+        advanced_job, upto_arrival=None, notices=[notice(7, "carla"), notice(7, "anna")]
+    )
+    assert [pending.seq for pending in await notices.adapter.jobs(limit=10)] == [8]
     assert await notices.adapter.counts() == ZERO_COUNTS | {NoticeStatus.PENDING: 3}
 
 
 async def test_advancing_a_stale_or_finished_job_is_fenced(notices: AdapterUnderTest[Notices]):
     job = FanOut(partition=0, seq=7, organizer="org", event="evt", kind="event.cancelled")
-    await notices.adapter.record(0, 0, 7, Planned(jobs=[job]))
-    await notices.adapter.advance(replace(job), 20, [])
+    await notices.adapter.record(0, after_seq=0, upto_seq=7, planned=Planned(jobs=[job]))
+    await notices.adapter.advance(replace(job), upto_arrival=20, notices=[])
     for upto in (10, 30, None):
         with pytest.raises(Fenced):
             await notices.adapter.advance(replace(job), upto, [notice(7)])
-    moved = replace(job, after_arrival=20)
-    await notices.adapter.advance(moved, None, [])
+    advanced_job = replace(job, after_arrival=20)
+    await notices.adapter.advance(advanced_job, upto_arrival=None, notices=[])
     with pytest.raises(Fenced):
-        await notices.adapter.advance(moved, None, [notice(7)])
+        await notices.adapter.advance(advanced_job, upto_arrival=None, notices=[notice(7)])
     assert await notices.adapter.counts() == ZERO_COUNTS
 
 
@@ -277,7 +303,7 @@ async def test_counts_add_up_under_concurrency(notices: AdapterUnderTest[Notices
 
     async def dispatcher() -> None:
         for _ in range(30):
-            claimed = await notices.adapter.claim(100, 4, LEASE_MS)
+            claimed = await notices.adapter.claim(now_ms=100, limit=4, lease_ms=LEASE_MS)
             await notices.adapter.finish([result(lease, NoticeStatus.ACCEPTED) for lease in claimed[:3]])
 
     async def watcher() -> None:
@@ -297,10 +323,10 @@ async def test_closed_notice_store_raises_unavailable(notices: AdapterUnderTest[
     await notices.adapter.close()
     for call in (
         notices.adapter.position(0),
-        notices.adapter.record(0, 0, 1, Planned()),
-        notices.adapter.claim(1, 1, 1),
+        notices.adapter.record(0, after_seq=0, upto_seq=1, planned=Planned()),
+        notices.adapter.claim(now_ms=1, limit=1, lease_ms=1),
         notices.adapter.finish([Result("ntc", fence=1, status=NoticeStatus.DEAD, detail="", at_ms=1)]),
-        notices.adapter.jobs(1),
+        notices.adapter.jobs(limit=1),
         notices.adapter.counts(),
     ):
         with pytest.raises(Unavailable):
@@ -309,45 +335,61 @@ async def test_closed_notice_store_raises_unavailable(notices: AdapterUnderTest[
 
 async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notices: AdapterUnderTest[Notices]):
     job = FanOut(partition=0, seq=7, organizer="org", event="evt", kind="event.cancelled")
-    await lasting_notices.adapter.record(0, 0, 7, Planned([notice(1), notice(2), notice(3)], [job]))
-    (first, *_) = await lasting_notices.adapter.claim(100, 2, LEASE_MS)
+    await lasting_notices.adapter.record(
+        0, after_seq=0, upto_seq=7, planned=Planned([notice(1), notice(2), notice(3)], [job])
+    )
+    (first, *_) = await lasting_notices.adapter.claim(now_ms=100, limit=2, lease_ms=LEASE_MS)
     await lasting_notices.adapter.finish([result(first, NoticeStatus.ACCEPTED)])
     store = await lasting_notices.reopen()
     assert await store.position(0) == 7
-    assert await store.jobs(10) == [job]
+    assert await store.jobs(limit=10) == [job]
     assert await store.counts() == ZERO_COUNTS | {
         NoticeStatus.ACCEPTED: 1,
         NoticeStatus.ATTEMPTING: 1,
         NoticeStatus.PENDING: 1,
     }
-    assert [lease.notice.seq for lease in await store.claim(100, 10, LEASE_MS)] == [3]
-    assert [lease.attempt for lease in await store.claim(100 + LEASE_MS, 10, LEASE_MS)] == [2, 2]
+    assert [lease.notice.seq for lease in await store.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)] == [3]
+    assert [
+        lease.attempt for lease in await store.claim(now_ms=100 + LEASE_MS, limit=10, lease_ms=LEASE_MS)
+    ] == [2, 2]
 
 
 async def test_notices_up_to_a_restore_point_are_held_until_released(notices: AdapterUnderTest[Notices]):
     """These notices may have been sent before the restore, even if they are recorded after it."""
     await plan(notices.adapter, notice(1, "anna"), notice(1, "berta"))
-    (sent, _) = await notices.adapter.claim(1_000, 2, LEASE_MS)
-    assert await notices.adapter.hold(0, 3) == 2
+    (sent, _) = await notices.adapter.claim(now_ms=1_000, limit=2, lease_ms=LEASE_MS)
+    assert await notices.adapter.hold(0, upto_seq=3) == 2
     assert await notices.adapter.finish([result(sent, NoticeStatus.ACCEPTED)]) == 0
     position = await notices.adapter.position(0)
     await notices.adapter.record(0, position, position + 4, Planned([notice(3, "carla"), notice(4, "dora")]))
-    assert [lease.notice.seq for lease in await notices.adapter.claim(10**6, 10, LEASE_MS)] == [4]
+    assert [
+        lease.notice.seq for lease in await notices.adapter.claim(now_ms=10**6, limit=10, lease_ms=LEASE_MS)
+    ] == [4]
     assert await status_of(notices.adapter, notice(3, "carla")) == (NoticeStatus.UNKNOWN, 0, HELD)
     assert await notices.adapter.held() == 3
     assert (await notices.adapter.counts())[NoticeStatus.UNKNOWN] == 3
-    assert await notices.adapter.hold(0, 2) == 0
+    assert await notices.adapter.hold(0, upto_seq=2) == 0
     assert await notices.adapter.release(send=True) == 3
-    assert {lease.notice.recipient for lease in await notices.adapter.claim(10**6, 10, LEASE_MS)} == {
-        "anna", "berta", "carla",
-    }  # fmt: skip
+    assert {
+        lease.notice.recipient
+        for lease in await notices.adapter.claim(now_ms=10**6, limit=10, lease_ms=LEASE_MS)
+    } == {
+        "anna",
+        "berta",
+        "carla",
+    }
     assert await notices.adapter.held() == 0
 
 
 async def test_held_notices_can_be_dropped(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1, "anna"))
-    await notices.adapter.record(1, 0, 1, Planned([replace(notice(1, "berta"), partition=1, id="ntc_other")]))
-    assert await notices.adapter.hold(0, 1) == 1
+    await notices.adapter.record(
+        1,
+        after_seq=0,
+        upto_seq=1,
+        planned=Planned([replace(notice(1, "berta"), partition=1, id="ntc_other")]),
+    )
+    assert await notices.adapter.hold(0, upto_seq=1) == 1
     assert await notices.adapter.release(send=False) == 1
     assert await notices.adapter.counts() == ZERO_COUNTS | {
         NoticeStatus.PENDING: 1,
@@ -357,10 +399,10 @@ async def test_held_notices_can_be_dropped(notices: AdapterUnderTest[Notices]):
 
 
 async def test_notice_hold_survives_a_restart(lasting_notices: AdapterUnderTest[Notices]):
-    await lasting_notices.adapter.hold(0, 2)
+    await lasting_notices.adapter.hold(0, upto_seq=2)
     store = await lasting_notices.reopen()
     await plan(store, notice(1, "anna"))
-    assert await store.claim(10**6, 10, LEASE_MS) == []
+    assert await store.claim(now_ms=10**6, limit=10, lease_ms=LEASE_MS) == []
 
 
 async def test_notice_store_clock_returns_epoch_milliseconds(notices: AdapterUnderTest[Notices]):

@@ -60,18 +60,18 @@ async def test_new_secret_sets_the_expiry_of_older_secrets_of_its_scheme(
 ):
     """Adding a secret also deletes expired ones: "a" ends at 300, and is gone after "d" is added at 350."""
     await notification_settings.adapter.put_endpoint(ENDPOINT)
-    await notification_settings.adapter.add_secret(secret("a", 100))
-    await notification_settings.adapter.add_secret(secret("x", 110, Scheme.V1A))
-    await notification_settings.adapter.add_secret(secret("b", 200), others_end_ms=300)
+    await notification_settings.adapter.add_secret(secret("a", created_ms=100))
+    await notification_settings.adapter.add_secret(secret("x", created_ms=110, scheme=Scheme.V1A))
+    await notification_settings.adapter.add_secret(secret("b", created_ms=200), others_end_ms=300)
     assert await notification_settings.adapter.secrets(["ep_1", "ep_9"]) == [
-        secret("b", 200),
-        secret("x", 110, Scheme.V1A),
-        replace(secret("a", 100), ends_ms=300),
+        secret("b", created_ms=200),
+        secret("x", created_ms=110, scheme=Scheme.V1A),
+        replace(secret("a", created_ms=100), ends_ms=300),
     ]
-    await notification_settings.adapter.add_secret(secret("c", 250), others_end_ms=400)
+    await notification_settings.adapter.add_secret(secret("c", created_ms=250), others_end_ms=400)
     ends = {stored.id: stored.ends_ms for stored in await notification_settings.adapter.secrets(["ep_1"])}
     assert ends == {"c": None, "b": 400, "x": None, "a": 300}
-    await notification_settings.adapter.add_secret(secret("d", 350))
+    await notification_settings.adapter.add_secret(secret("d", created_ms=350))
     assert [stored.id for stored in await notification_settings.adapter.secrets(["ep_1"])] == [
         "d",
         "c",
@@ -79,18 +79,18 @@ async def test_new_secret_sets_the_expiry_of_older_secrets_of_its_scheme(
         "x",
     ]
     with pytest.raises(Rejected):
-        await notification_settings.adapter.add_secret(secret("d", 360))
+        await notification_settings.adapter.add_secret(secret("d", created_ms=360))
     with pytest.raises(Rejected):
-        await notification_settings.adapter.add_secret(secret("e", 360, endpoint="ep_9"))
-    assert await notification_settings.adapter.end_secret("x", 1_000)
-    assert not await notification_settings.adapter.end_secret("y", 1_000)
+        await notification_settings.adapter.add_secret(secret("e", created_ms=360, endpoint="ep_9"))
+    assert await notification_settings.adapter.end_secret("x", ends_ms=1_000)
+    assert not await notification_settings.adapter.end_secret("y", ends_ms=1_000)
 
 
 async def test_removing_an_endpoint_deletes_its_secrets(
     notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     await notification_settings.adapter.put_endpoint(ENDPOINT)
-    await notification_settings.adapter.add_secret(secret("a", 100))
+    await notification_settings.adapter.add_secret(secret("a", created_ms=100))
     assert await notification_settings.adapter.remove_endpoint("ep_1")
     assert not await notification_settings.adapter.remove_endpoint("ep_1")
     assert await notification_settings.adapter.secrets(["ep_1"]) == []
@@ -112,9 +112,9 @@ async def test_suppressions_are_keyed_by_organizer_address_and_category(
         ("x", "a1"): frozenset({"*"}),
     }
     assert await notification_settings.adapter.suppressed([]) == {}
-    page = await notification_settings.adapter.suppressions("org", None, 2)
+    page = await notification_settings.adapter.suppressions("org", after=None, limit=2)
     assert page == [all_categories, first]
-    assert await notification_settings.adapter.suppressions("org", ("a1", "reminder"), 5) == [others[0]]
+    assert await notification_settings.adapter.suppressions("org", ("a1", "reminder"), limit=5) == [others[0]]
     assert await notification_settings.adapter.unsuppress("org", "a1", "*")
     assert not await notification_settings.adapter.unsuppress("org", "a1", "*")
     assert await notification_settings.adapter.suppressed([("org", "a1")]) == {
@@ -134,7 +134,7 @@ async def test_template_versions_must_be_consecutive(
     with pytest.raises(Rejected):
         await notification_settings.adapter.save_template(template(9, "fr"))
     assert await notification_settings.adapter.template("org", "confirmed", "en") == template(2)
-    assert await notification_settings.adapter.template("org", "confirmed", "en", 1) == template(1)
+    assert await notification_settings.adapter.template("org", "confirmed", "en", version=1) == template(1)
     assert await notification_settings.adapter.template("org", "confirmed", "fr") is None
     assert await notification_settings.adapter.templates("org") == [template(2, "de"), template(2)]
     assert await notification_settings.adapter.templates() == [template(2, "de"), template(2)]
@@ -173,11 +173,11 @@ async def test_concurrent_admin_actions_get_consecutive_numbers(
         )
         == 6
     )
-    assert await notification_settings.adapter.actions(4, 10) == [
+    assert await notification_settings.adapter.actions(after_seq=4, limit=10) == [
         replace(action, seq=5),
         AdminAction(AdminActionKind.PING, "org", created_ms=200, target="ep_1", seq=6),
     ]
-    assert len(await notification_settings.adapter.actions(0, 3)) == 3
+    assert len(await notification_settings.adapter.actions(after_seq=0, limit=3)) == 3
 
 
 async def test_batch_of_admin_actions_is_appended_in_order_without_duplicates(
@@ -188,7 +188,9 @@ async def test_batch_of_admin_actions_is_appended_in_order_without_duplicates(
         for name in ("b", "a", "b", "c")
     ]
     assert await notification_settings.adapter.add_actions(actions) == [1, 2, 1, 3]
-    assert [stored.request for stored in await notification_settings.adapter.actions(0, 10)] == [
+    assert [
+        stored.request for stored in await notification_settings.adapter.actions(after_seq=0, limit=10)
+    ] == [
         "b",
         "a",
         "c",
@@ -219,7 +221,7 @@ async def test_forget_mails_clears_payloads_of_direct_mails_to_an_address(
     assert listed == [replace(mails[0], seq=1), replace(mails[6], seq=7)]
     await notification_settings.adapter.forget_mails("org", ["ada", "byron", ""])
     assert await notification_settings.adapter.direct_mails("org", ["ada", "byron"]) == []
-    remaining = await notification_settings.adapter.actions(0, 10)
+    remaining = await notification_settings.adapter.actions(after_seq=0, limit=10)
     assert [stored.payload for stored in remaining] == [b"", b"", *[b"sealed"] * 4, b""]
     assert remaining[0] == replace(mails[0], seq=1, payload=b"")
 
@@ -233,7 +235,7 @@ async def test_forget_payload_clears_only_the_given_action(
     for number in (1, 3):
         await notification_settings.adapter.forget_payload(number)
     emptied = [replace(message, seq=1, payload=b""), replace(message, seq=2)]
-    assert await notification_settings.adapter.actions(0, 10) == emptied
+    assert await notification_settings.adapter.actions(after_seq=0, limit=10) == emptied
 
 
 async def test_admin_action_with_a_repeated_request_id_is_stored_once(
@@ -244,7 +246,9 @@ async def test_admin_action_with_a_repeated_request_id_is_stored_once(
     assert numbers == [1] * 5
     assert await notification_settings.adapter.add_action(replace(action, request="cmd_2")) == 2
     assert await notification_settings.adapter.add_action(replace(action, created_ms=300)) == 1
-    assert [stored.request for stored in await notification_settings.adapter.actions(0, 10)] == [
+    assert [
+        stored.request for stored in await notification_settings.adapter.actions(after_seq=0, limit=10)
+    ] == [
         "cmd_1",
         "cmd_2",
     ]
@@ -263,7 +267,7 @@ async def test_revision_increases_only_when_cached_settings_change(
 
     await notification_settings.adapter.put_endpoint(ENDPOINT)
     await step()
-    await notification_settings.adapter.add_secret(secret("a", 100))
+    await notification_settings.adapter.add_secret(secret("a", created_ms=100))
     await step()
     await notification_settings.adapter.save_template(template(1))
     await step()
@@ -286,12 +290,12 @@ async def test_notification_settings_survive_reopening(
     lasting_outreach: AdapterUnderTest[NotificationSettingsStore],
 ):
     await lasting_outreach.adapter.put_endpoint(ENDPOINT)
-    await lasting_outreach.adapter.add_secret(secret("a", 100))
+    await lasting_outreach.adapter.add_secret(secret("a", created_ms=100))
     await lasting_outreach.adapter.add_action(AdminAction(AdminActionKind.PING, "org", created_ms=1))
     revision = await lasting_outreach.adapter.revision()
     reopened = await lasting_outreach.reopen()
     assert await reopened.endpoints() == [ENDPOINT]
-    assert await reopened.secrets(["ep_1"]) == [secret("a", 100)]
+    assert await reopened.secrets(["ep_1"]) == [secret("a", created_ms=100)]
     assert await reopened.revision() == revision
     assert await reopened.add_action(AdminAction(AdminActionKind.PING, "org", created_ms=1)) == 2
 

@@ -36,7 +36,9 @@ PEOPLE = ("Ada", "Bob", "Cleo")
 
 @dataclass
 class Sink:
-    """A receiver of mails and webhooks. It returns `answers` first, and then accepts everything.
+    """A receiver of mails and webhooks.
+
+    It returns `scripted_responses` first, and then accepts everything.
 
     Once `dies_after` messages have arrived, it stops responding, so that the test can kill the worker.
     """
@@ -121,7 +123,7 @@ class DeliveryScenario:
         )
         scenario = cls(harness, store, notification_settings, sink)
         position = harness.state.next_seq - 1
-        await store.record(0, 0, position, Planned())
+        await store.record(0, after_seq=0, upto_seq=position, planned=Planned())
         for name in PEOPLE:
             await harness.register(event, name)
         await harness.publish()
@@ -136,7 +138,7 @@ class DeliveryScenario:
         return self.harness.new_process(stores=notification_stores, **changes)
 
     async def notices(self) -> list[Delivery]:
-        return await self.store.search(NoticeFilter(), None, 1_000)
+        return await self.store.search(NoticeFilter(), before=None, limit=1_000)
 
     async def unknown_attempts(self) -> int:
         """Count the attempts whose outcome is unknown."""
@@ -199,7 +201,7 @@ async def test_kill_between_claim_and_send_delivers_without_duplicates(
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
-    claimed = await scenario.store.claim(scenario.harness.clock.ms, 100, LEASE_MS)
+    claimed = await scenario.store.claim(scenario.harness.clock.ms, limit=100, lease_ms=LEASE_MS)
     assert len(claimed) == 6
     scenario.store = scenario.harness.notices = await store_after_restart(deliveries)
     assert (await scenario.store.counts())[NoticeStatus.ATTEMPTING] == 6
@@ -275,10 +277,12 @@ async def test_results_of_a_worker_with_an_expired_lease_are_ignored(
     scenario.harness.clock.ms += LEASE_MS + 1
     scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 503", code=503)] * 6
     await scenario.worker().run()
-    waiting = await scenario.store.search(NoticeFilter(statuses=frozenset({NoticeStatus.PENDING})), None, 10)
+    waiting = await scenario.store.search(
+        NoticeFilter(statuses=frozenset({NoticeStatus.PENDING})), before=None, limit=10
+    )
     assert len(waiting) == 6
     await slow.dispatcher.flush()
-    assert await scenario.store.search(NoticeFilter(), None, 10) == waiting, (
+    assert await scenario.store.search(NoticeFilter(), before=None, limit=10) == waiting, (
         "results of expired claims are ignored"
     )
     await scenario.drain()
@@ -299,7 +303,7 @@ async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Ad
     scenario.sink.dies_after = None
     scenario.harness.clock.ms += LEASE_MS + 1
     await scenario.worker(hold=True).run()
-    held = await scenario.store.search(NoticeFilter(held=True), None, 10)
+    held = await scenario.store.search(NoticeFilter(held=True), before=None, limit=10)
     assert len(held) == 6
     assert scenario.sink.duplicates == 0
     organizer = held[0].notice.organizer
@@ -311,7 +315,7 @@ async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Ad
         AdminAction(AdminActionKind.DROP, organizer, scenario.harness.clock.ms, NoticeFilter(channel="email"))
     )
     progress = await scenario.store.progress()
-    for action in await scenario.notification_settings.actions(0, 5):
+    for action in await scenario.notification_settings.actions(after_seq=0, limit=5):
         progress = await scenario.store.carry_out(action, progress, scenario.harness.clock.ms)
     await scenario.worker(hold=True).run()
     counts = await scenario.store.counts()
@@ -331,7 +335,9 @@ async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(
         counts = await scenario.store.counts()
         if counts[NoticeStatus.DEAD] == 6:
             break
-    dead = await scenario.store.search(NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})), None, 10)
+    dead = await scenario.store.search(
+        NoticeFilter(statuses=frozenset({NoticeStatus.DEAD})), before=None, limit=10
+    )
     attempts_max = {"email": limits.MAIL_ATTEMPTS_MAX, "webhook": limits.WEBHOOK_ATTEMPTS_MAX}
     assert {(delivery.notice.channel, delivery.attempts) for delivery in dead} == set(attempts_max.items())
     scenario.sink.answers = []

@@ -1,9 +1,9 @@
 """Conformance tests for reading the ledger, the database of events, registrations and decisions (command
 outcomes).
 
-`Queries` serves the API, and `LedgerRows` dumps all rows for the audit. `gateway` returns a test writer whose
-`decide` processes and commits commands, and whose `create` creates and opens an event with two commands.
-`event_spec(n)` has `n` seats. List queries end with a cursor (-1 or "" for the start) and a limit.
+`Queries` serves the API, and `LedgerRows` dumps all rows for the audit. `owner.decide` processes and commits
+commands, and `owner.create` creates and opens an event with two commands. `event_spec(n)` has `n` seats. In
+list queries, a cursor of -1 or "" means the start.
 """
 
 from __future__ import annotations
@@ -71,13 +71,13 @@ async def test_an_event_is_found_by_its_slug(ledger: AdapterUnderTest[WholeLedge
 
 async def test_organizers_with_events_are_listed_by_name(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
-    assert await ledger.adapter.organizers(10) == []
+    assert await ledger.adapter.organizers(limit=10) == []
     for organizer, slug in (("org_2", "a"), ("org_1", "a"), ("org_2", "b"), ("Org_3", "a")):
         envelope = owner.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
         envelope.organizer = organizer
         await owner.decide(envelope)
-    assert await ledger.adapter.organizers(10) == ["Org_3", "org_1", "org_2"]
-    assert await ledger.adapter.organizers(1) == ["Org_3"]
+    assert await ledger.adapter.organizers(limit=10) == ["Org_3", "org_1", "org_2"]
+    assert await ledger.adapter.organizers(limit=1) == ["Org_3"]
 
 
 async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[WholeLedger]):
@@ -86,10 +86,10 @@ async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[WholeL
     foreign = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     foreign.organizer = "org_2"
     await owner.decide(foreign)
-    first = await ledger.adapter.events("org_1", "", 2)
-    rest = await ledger.adapter.events("org_1", first[-1].event.id, 10)
+    first = await ledger.adapter.events("org_1", after="", limit=2)
+    rest = await ledger.adapter.events("org_1", first[-1].event.id, limit=10)
     assert [view.event.id for view in (*first, *rest)] == ids
-    assert len(await ledger.adapter.events("org_2", "", 10)) == 1
+    assert len(await ledger.adapter.events("org_2", after="", limit=10)) == 1
     assert await ledger.adapter.event_ids("org_1") == ids
 
 
@@ -102,12 +102,12 @@ async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Ada
     await owner.decide(owner.envelope(Cancel(registrations[0].id), event))
     current = [await ledger.adapter.registration(registration.id) for registration in registrations]
 
-    async def page(after: int, limit: int, **wanted: object) -> list[str]:
-        stored = await ledger.adapter.registrations(Filter(event, **wanted), after, limit)  # type: ignore[arg-type]  # by name
+    async def page(after: int, limit: int, **filters: object) -> list[str]:
+        stored = await ledger.adapter.registrations(Filter(event, **filters), after, limit)  # type: ignore[arg-type]  # by name
         return [registration.id for registration in stored]
 
     ids = [registration.id for registration in registrations]
-    assert await ledger.adapter.registrations(Filter(event), -1, 100) == current
+    assert await ledger.adapter.registrations(Filter(event), after=-1, limit=100) == current
     assert await page(-1, 3) == ids[:3]
     assert await page(registrations[2].arrival, 3) == ids[3:6]
     assert await page(registrations[6].arrival, 3) == []
@@ -118,7 +118,7 @@ async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Ada
     assert await page(registrations[0].arrival, 1, person="person-0") == [ids[3]]
     assert await page(-1, 10, person="person-0", statuses=frozenset({waiting})) == [ids[6]]
     assert await page(-1, 10, person="nobody") == []
-    assert await ledger.adapter.registrations(Filter("evt_none"), -1, 10) == []
+    assert await ledger.adapter.registrations(Filter("evt_none"), after=-1, limit=10) == []
 
 
 async def test_transferred_registration_is_found_only_by_its_new_holder(
@@ -128,8 +128,8 @@ async def test_transferred_registration_is_found_only_by_its_new_holder(
     event = await owner.create()
     first = await owner.create_registration(event, "anna")
     await owner.decide(owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b")), event))
-    assert await ledger.adapter.registrations(Filter(event, person="anna"), -1, 10) == []
-    (stored,) = await ledger.adapter.registrations(Filter(event, person="berta"), -1, 10)
+    assert await ledger.adapter.registrations(Filter(event, person="anna"), after=-1, limit=10) == []
+    (stored,) = await ledger.adapter.registrations(Filter(event, person="berta"), after=-1, limit=10)
     assert (stored.id, stored.person, stored.holder) == (first.id, "berta", 2)
     assert await ledger.adapter.registration(first.id) == stored
     assert await ledger.adapter.registration("reg_none") is None
@@ -140,12 +140,12 @@ async def test_a_rare_status_is_found_in_a_long_list(ledger: AdapterUnderTest[Wh
     event = await owner.create(event_spec(3_000))
     for _ in range(6):
         await owner.decide(*(owner.register(event) for _ in range(400)))
-    registrations = await ledger.adapter.registrations(Filter(event), -1, 10_000)
+    registrations = await ledger.adapter.registrations(Filter(event), after=-1, limit=10_000)
     assert len(registrations) == 2_400
     cancelled = [registrations[number] for number in (0, 999, 1_000, 2_399)]
     await owner.decide(*(owner.envelope(Cancel(registration.id), event) for registration in cancelled))
     wanted = Filter(event, frozenset({RegistrationStatus.CANCELLED}))
-    stored = await ledger.adapter.registrations(wanted, -1, 10)
+    stored = await ledger.adapter.registrations(wanted, after=-1, limit=10)
     assert [registration.id for registration in stored] == [registration.id for registration in cancelled]
 
 
@@ -186,15 +186,15 @@ async def test_history_lists_every_decision_about_a_person_in_one_event(
         "transfer",
         "erase_person",
     ]
-    history = await ledger.adapter.history(event, "anna", -1, 10)
+    history = await ledger.adapter.history(event, "anna", after=-1, limit=10)
     assert [decision for decision, _ in history] == about_anna
     facts = {fact.seq: fact for fact in [*first_batch.facts, *second_batch.facts]}
     assert [fact for _, fact in history] == [
         None if decision.own_seq is None else facts[decision.own_seq] for decision in about_anna
     ]
-    assert await ledger.adapter.history(event, "anna", -1, 2) == history[:2]
-    assert await ledger.adapter.history(event, "anna", history[1][0].offset, 2) == history[2:4]
-    assert await ledger.adapter.history(event, "nobody", -1, 10) == []
+    assert await ledger.adapter.history(event, "anna", after=-1, limit=2) == history[:2]
+    assert await ledger.adapter.history(event, "anna", history[1][0].offset, limit=2) == history[2:4]
+    assert await ledger.adapter.history(event, "nobody", after=-1, limit=10) == []
 
 
 async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest[WholeLedger]):
@@ -210,7 +210,7 @@ async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest
     assert refusal[1] is not None and refusal[1].fact.kind is FactKind.REGISTRATION_REFUSED
     assert await ledger.adapter.decision(no_op.id) == (changes.decisions[2], None)
     assert await ledger.adapter.decision("cmd_none") is None
-    assert await ledger.adapter.decision("") is None
+    assert await ledger.adapter.decision(command="") is None
 
 
 async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[WholeLedger]):

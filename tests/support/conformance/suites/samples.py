@@ -49,7 +49,7 @@ Plant = Callable[[str], Awaitable[None]]
 
 @dataclass
 class CheckedLedger:
-    """A ledger, its sample reader, and `plant`, which runs SQL that bypasses constraints."""
+    """A ledger and its sample reader. `execute_sql` bypasses the ledger's constraints."""
 
     ledger: Any
     samples: Samples
@@ -91,7 +91,7 @@ async def checked_ledger(request: pytest.FixtureRequest, tmp_path: Path) -> Asyn
     processing = await Postgres.open(settings_of(server, PROCESSING))
     notification = await Postgres.open(settings_of(server, NOTIFICATION))
 
-    async def plant_there(statement: str) -> None:
+    async def plant_in_postgres(statement: str) -> None:
         async with superuser(server) as connection:
             await connection.execute("SET search_path = ledger")
             await connection.execute("ALTER TABLE pools DROP CONSTRAINT never_oversold")
@@ -104,7 +104,11 @@ async def checked_ledger(request: pytest.FixtureRequest, tmp_path: Path) -> Asyn
 
     # As in a cluster, samples are read with the notification role, which cannot write to the ledger.
     yield CheckedLedger(
-        PostgresLedger(processing), PostgresSamples(notification), plant_there, MemoryNotices(), Metrics()
+        PostgresLedger(processing),
+        PostgresSamples(notification),
+        plant_in_postgres,
+        MemoryNotices(),
+        Metrics(),
     )
     await notification.close()
     await processing.close()
@@ -146,32 +150,36 @@ def notices_of(numbered: NumberedFact) -> list[Notice]:
 
 
 async def plan_notices(checked_ledger: CheckedLedger, *, but_for: int = -1) -> None:
-    """Record the notices of all facts except number `but_for`, as the planner does."""
+    """Record the notices of all facts except `skipped_seq`, as the planner does."""
     head = await checked_ledger.ledger.head(0)
-    facts = await checked_ledger.ledger.facts(0, 0, 100)
+    facts = await checked_ledger.ledger.facts(0, after_seq=0, limit=100)
     notices = [notice for fact in facts if fact.seq != but_for for notice in notices_of(fact)]
-    await checked_ledger.notices.record(0, 0, head.next_seq - 1, Planned(notices=notices))
+    await checked_ledger.notices.record(
+        0, after_seq=0, upto_seq=head.next_seq - 1, planned=Planned(notices=notices)
+    )
 
 
 async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledger: CheckedLedger) -> None:
-    assert await checked_ledger.samples.decisions(0, 10) is None
-    assert await checked_ledger.samples.facts(0, 10) is None
+    assert await checked_ledger.samples.decisions(0, most=10) is None
+    assert await checked_ledger.samples.facts(0, most=10) is None
     assert await checked_ledger.samples.balance("evt_none") is None
     owner, event = await sell_tickets(checked_ledger)
-    assert await checked_ledger.samples.events("", 10) == [event]
-    assert await checked_ledger.samples.events(event, 10) == []
+    assert await checked_ledger.samples.events(after="", limit=10) == [event]
+    assert await checked_ledger.samples.events(event, limit=10) == []
     balance = await checked_ledger.samples.balance(event)
     assert balance is not None
     assert {pool: numbers.taken for pool, numbers in balance.pools.items()} == {"main": 5}
     assert dict(balance.seats) == {"std": 5}
     offset, seq = owner.state.next_offset, owner.state.next_seq
-    assert await checked_ledger.samples.decisions(0, 1_000) == Run(
+    assert await checked_ledger.samples.decisions(0, most=1_000) == Run(
         offset, first=0, last=offset - 1, following=offset
     )
-    assert await checked_ledger.samples.decisions(0, 2) == Run(
+    assert await checked_ledger.samples.decisions(0, most=2) == Run(
         count=2, first=offset - 2, last=offset - 1, following=offset
     )
-    assert await checked_ledger.samples.facts(0, 1_000) == Run(seq - 1, first=1, last=seq - 1, following=seq)
+    assert await checked_ledger.samples.facts(0, most=1_000) == Run(
+        seq - 1, first=1, last=seq - 1, following=seq
+    )
 
 
 async def test_waitlisted_addons_do_not_count_as_taken_seats(checked_ledger: CheckedLedger) -> None:
@@ -258,7 +266,7 @@ async def test_closed_sample_reader_raises_unavailable(checked_ledger: CheckedLe
     else:
         await close()
     with pytest.raises(Unavailable):
-        await checked_ledger.samples.events("", 1)
+        await checked_ledger.samples.events(after="", limit=1)
 
 
 async def test_closing_sqlite_samples_waits_for_a_cancelled_read(tmp_path: Path) -> None:

@@ -1,7 +1,4 @@
-"""Conformance tests for `ClusterSettings`, a versioned settings document that all processes share.
-
-`cluster_settings.another()` opens a second client, as another process would.
-"""
+"""Conformance tests for `ClusterSettings`, a versioned settings document that all processes share."""
 
 from __future__ import annotations
 
@@ -27,7 +24,7 @@ FIRST = SettingsDocument(
 async def test_cluster_settings_are_initially_empty(cluster_settings: AdapterUnderTest[ClusterSettings]):
     assert await cluster_settings.adapter.get() == SettingsDocument()
     assert await cluster_settings.adapter.history() == []
-    assert await cluster_settings.adapter.version(1) is None
+    assert await cluster_settings.adapter.version(number=1) is None
 
 
 async def test_saved_settings_are_visible_to_other_processes_and_in_history(
@@ -40,7 +37,7 @@ async def test_saved_settings_are_visible_to_other_processes_and_in_history(
     await other.set(second)
     assert await cluster_settings.adapter.get() == second
     assert await cluster_settings.adapter.history() == [second, FIRST]
-    assert await other.version(1) == FIRST
+    assert await other.version(number=1) == FIRST
 
 
 async def test_only_one_update_to_the_next_settings_version_succeeds(
@@ -87,4 +84,4 @@ async def test_settings_history_keeps_only_the_newest_versions(
     for version in range(1, 6):
         await cluster_settings.adapter.set(replace(FIRST, version=version))
     assert [document.version for document in await cluster_settings.adapter.history()] == [5, 4, 3]
-    assert await cluster_settings.adapter.version(2) is None
+    assert await cluster_settings.adapter.version(number=2) is None

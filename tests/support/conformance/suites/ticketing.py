@@ -92,7 +92,7 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
     event = await owner.create(conference(waitlist=Waitlist(1)))
 
     async def statuses() -> list[object]:
-        return [row[3] for _, row in await rows(ledger.adapter, "seats")]
+        return [status for _, (_, _, _, status, *_) in await rows(ledger.adapter, "seats")]
 
     first = await register_with_addons(owner, event, "workshop", "dinner", tickets=2)
     second = await register_with_addons(owner, event, "workshop")
@@ -143,16 +143,16 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     )
     deadline_ms = owner.now_ms + 7 * DAY_MS
     clock.ms = deadline_ms + 29_999
-    assert await ledger.adapter.due(0, clock.ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, limit=10) == []
     clock.ms += 1
     due = Due("org_1", event, unpaid.id, hold_number=1, due_ms=deadline_ms)
-    assert await ledger.adapter.due(0, clock.ms, 10) == [due]
-    assert await ledger.adapter.due(0, deadline_ms, 10) == []
+    assert await ledger.adapter.due(0, clock.ms, limit=10) == [due]
+    assert await ledger.adapter.due(0, deadline_ms, limit=10) == []
     owner.now_ms = clock.ms
     ended = await owner.decide(owner.envelope(ExpireHold(unpaid.id, due.hold_number), event))
     assert [numbered.fact.kind for numbered in ended.facts] == [FactKind.ADDON_EXPIRED]
-    assert await ledger.adapter.due(0, clock.ms + 1, 10) == []
-    assert [row[3] for _, row in await rows(ledger.adapter, "seats")] == [
+    assert await ledger.adapter.due(0, clock.ms + 1, limit=10) == []
+    assert [status for _, (_, _, _, status, *_) in await rows(ledger.adapter, "seats")] == [
         *["confirmed"] * 2,
         "expired",
         "confirmed",
@@ -170,12 +170,12 @@ async def test_held_addon_is_due_when_its_event_ends_early(
     await owner.decide(
         owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
     )
-    moved = conference(payment=payment, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
-    await owner.decide(owner.envelope(ChangeEvent(moved, if_version=2), event))
-    clock.ms, ends_ms = moved.ends_ms() + 1, moved.ends_ms()
+    earlier_spec = conference(payment=payment, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
+    await owner.decide(owner.envelope(ChangeEvent(earlier_spec, if_version=2), event))
+    clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
     event_end = Due("org_1", event, "", hold_number=0, due_ms=ends_ms)
-    assert await ledger.adapter.due(0, ends_ms + 1, 10) == [event_end]
-    due = await ledger.adapter.due(0, ends_ms + 1, 10, outlasting=True)
+    assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == [event_end]
+    due = await ledger.adapter.due(0, ends_ms + 1, limit=10, outlasting=True)
     assert due == [Due("org_1", event, registration.id, hold_number=1, due_ms=ends_ms - 1), event_end]
 
 
@@ -188,12 +188,14 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     changes = await owner.decide(
         owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), seat=1), event)
     )
-    (received,) = await ledger.adapter.registrations(Filter(event, person="berta"), -1, 10)
+    (received,) = await ledger.adapter.registrations(Filter(event, person="berta"), after=-1, limit=10)
     assert [ticket.category for ticket in received.seats] == ["std", "workshop"]
     assert received.id != first.id
     assert [
         registration.id
-        for registration in await ledger.adapter.registrations(Filter(event, person="anna"), -1, 10)
+        for registration in await ledger.adapter.registrations(
+            Filter(event, person="anna"), after=-1, limit=10
+        )
     ] == [first.id]
     needs = Needs(people={(event, "anna"), (event, "berta")})
     people = (await ledger.adapter.load(0, needs)).people
@@ -201,7 +203,7 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
         (event, "anna"): Person(registrations=1, seats=1),
         (event, "berta"): Person(registrations=1, seats=1),
     }
-    ((decision, fact),) = await ledger.adapter.history(event, "berta", -1, 10)
+    ((decision, fact),) = await ledger.adapter.history(event, "berta", after=-1, limit=10)
     assert (decision.subject, decision) == (received.id, changes.decisions[0])
     assert fact == changes.facts[0]
 
@@ -242,12 +244,12 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
     await owner.decide(owner.envelope(Cancel(ids["refund"], seat=7), event))
 
     async def search(limit: int = 10, after: str = "", **filters: Any) -> list[str]:
-        first = -1
+        after_arrival = -1
         if after:
             previous = await ledger.adapter.registration(ids[after])
             assert previous is not None
-            first = previous.arrival
-        page = await ledger.adapter.registrations(Filter(event, **filters), first, limit)
+            after_arrival = previous.arrival
+        page = await ledger.adapter.registrations(Filter(event, **filters), after_arrival, limit)
         return [registration.person for registration in page]
 
     owed = frozenset({PaymentState.REFUND_OWED})
@@ -280,15 +282,17 @@ async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[Wh
     async def search(guest: str, after: int = -1) -> list[str]:
         return [
             registration.id
-            for registration in await ledger.adapter.registrations(Filter(event, guest=guest), after, 10)
+            for registration in await ledger.adapter.registrations(
+                Filter(event, guest=guest), after, limit=10
+            )
         ]
 
     assert await search("gina") == [first.id]
     assert await search("gina", first.arrival) == []
     assert await search("anna") == []
-    assert await ledger.adapter.registrations(Filter(event, person="gina"), -1, 10) == []
+    assert await ledger.adapter.registrations(Filter(event, person="gina"), after=-1, limit=10) == []
     statuses = frozenset({RegistrationStatus.WAITLISTED})
-    assert await ledger.adapter.registrations(Filter(event, statuses, guest="gina"), -1, 10) == []
+    assert await ledger.adapter.registrations(Filter(event, statuses, guest="gina"), after=-1, limit=10) == []
     changed = owner.envelope(ChangeAnswers(first.id, "anna", dummy_payload("cmd_a"), form_version=1), event)
     waiting = with_guest(owner, event, "emil", "gina")
     (second,) = [

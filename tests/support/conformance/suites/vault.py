@@ -1,7 +1,7 @@
 """Conformance tests for `Vault`, which stores the encryption keys of personal data.
 
 `reserve(n)` generates `n` durable (id, key) pairs, and destroyed keys are unrecoverable. `KEY` is the prefix
-of key ids. The `lasting_vault` fixture includes only persistent implementations.
+of key ids.
 """
 
 from __future__ import annotations
@@ -25,17 +25,17 @@ def keys_on_disk(subject: AdapterUnderTest[Vault], keys: list[bytes]) -> list[by
 
 async def test_reserved_keys_are_random_and_distinct(vault: AdapterUnderTest[Vault]):
     reserved = [
-        *await vault.adapter.reserve(100),
-        *await vault.adapter.reserve(1),
-        *await vault.adapter.reserve(50),
+        *await vault.adapter.reserve(count=100),
+        *await vault.adapter.reserve(count=1),
+        *await vault.adapter.reserve(count=50),
     ]
     assert len({key_id for key_id, _ in reserved}) == len({key for _, key in reserved}) == 151
     assert all(is_id(KEY, key_id) and len(key) == 32 for key_id, key in reserved)
-    assert await vault.adapter.reserve(0) == []
+    assert await vault.adapter.reserve(count=0) == []
 
 
 async def test_vault_returns_existing_keys_and_ignores_unknown_ids(vault: AdapterUnderTest[Vault]):
-    reserved = dict(await vault.adapter.reserve(10))
+    reserved = dict(await vault.adapter.reserve(count=10))
     wanted = list(reserved)[3:6]
     unknown_ids = [KEY + "f" * 32, KEY + "0" * 32, KEY, "", "reg_" + "0" * 32, KEY + "x" * 32, KEY + "1" * 31]
     assert await vault.adapter.keys([*wanted, *unknown_ids]) == {
@@ -49,22 +49,22 @@ async def test_vault_returns_existing_keys_and_ignores_unknown_ids(vault: Adapte
 
 
 async def test_destroyed_key_is_not_found_and_its_id_is_not_reused(vault: AdapterUnderTest[Vault]):
-    reserved = dict(await vault.adapter.reserve(10))
+    reserved = dict(await vault.adapter.reserve(count=10))
     destroyed = list(reserved)[::2]
     await vault.adapter.destroy([*destroyed, KEY + "e" * 32])
     await vault.adapter.destroy(destroyed)
     remaining = {key_id: key for key_id, key in reserved.items() if key_id not in destroyed}
     assert await vault.adapter.keys(list(reserved)) == remaining
     assert await vault.adapter.existing(list(reserved)) == remaining.keys()
-    assert not reserved.keys() & dict(await vault.adapter.reserve(20)).keys()
+    assert not reserved.keys() & dict(await vault.adapter.reserve(count=20)).keys()
 
 
 async def test_concurrent_reservations_get_distinct_keys(vault: AdapterUnderTest[Vault]):
-    blocks = await asyncio.gather(*(vault.adapter.reserve(700) for _ in range(4)))
+    blocks = await asyncio.gather(*(vault.adapter.reserve(count=700) for _ in range(4)))
     ids = [key_id for block in blocks for key_id, _ in block]
     assert len(set(ids)) == 2_800
     await asyncio.gather(
-        vault.adapter.destroy(ids[:10]), vault.adapter.destroy(ids[5:20]), vault.adapter.reserve(5)
+        vault.adapter.destroy(ids[:10]), vault.adapter.destroy(ids[5:20]), vault.adapter.reserve(count=5)
     )
     assert set(await vault.adapter.keys(ids)) == set(ids[20:])
 
@@ -72,13 +72,17 @@ async def test_concurrent_reservations_get_distinct_keys(vault: AdapterUnderTest
 async def test_closed_vault_raises_unavailable(vault: AdapterUnderTest[Vault]):
     await vault.adapter.close()
     await vault.adapter.close()
-    for call in (vault.adapter.reserve(1), vault.adapter.keys(["key_"]), vault.adapter.destroy(["key_"])):
+    for call in (
+        vault.adapter.reserve(count=1),
+        vault.adapter.keys(["key_"]),
+        vault.adapter.destroy(["key_"]),
+    ):
         with pytest.raises(Unavailable):
             await call
 
 
 async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: AdapterUnderTest[Vault]):
-    reserved = dict(await lasting_vault.adapter.reserve(5))
+    reserved = dict(await lasting_vault.adapter.reserve(count=5))
     await lasting_vault.adapter.destroy([next(iter(reserved))])
     vault = await lasting_vault.reopen()
     assert await vault.keys(list(reserved)) == dict(list(reserved.items())[1:])
@@ -88,7 +92,7 @@ async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: Adap
 async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: AdapterUnderTest[Vault]):
     if lasting_vault.entry.engine:
         pytest.skip("the files belong to a server, and are covered by the adapter's own tests")
-    reserved = dict(await lasting_vault.adapter.reserve(3_000))
+    reserved = dict(await lasting_vault.adapter.reserve(count=3_000))
     assert len(keys_on_disk(lasting_vault, list(reserved.values()))) == 3_000  # proves the search works
     key_ids = list(reserved)
     random.Random(7).shuffle(key_ids)
@@ -96,7 +100,7 @@ async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: Ada
         destroyed = key_ids[start : start + size]
         await lasting_vault.adapter.destroy(destroyed)
         assert keys_on_disk(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
-        await lasting_vault.adapter.reserve(100)
+        await lasting_vault.adapter.reserve(count=100)
         assert keys_on_disk(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
     remaining = key_ids[2_500:]
     assert len(keys_on_disk(lasting_vault, [reserved[key_id] for key_id in remaining])) == 500
