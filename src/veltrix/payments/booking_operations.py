@@ -2,7 +2,7 @@
 cancel it, and decide on its refund.
 
 The API calls an occurrence a "date", and a booking "dates together". Each occurrence has its own
-registration; `subject` is the caller's access to the registration in the request path.
+registration; `access` is the caller's access to the registration in the request path.
 """
 
 from __future__ import annotations
@@ -156,18 +156,18 @@ class BookingPaymentOperations:
         validate_payment(body)
         if body.seat:
             raise invalid_body(FieldFault("/seat", "unknown_field"))
-        subject = await self._registrations.resolve(request)
-        await self._check_sees_all(request, subject)
-        day = earlier_day(self._clock, subject, body.day) if body.day else ""
+        access = await self._registrations.resolve(request)
+        await self._check_sees_all(request, access)
+        day = earlier_day(self._clock, access, body.day) if body.day else ""
         idempotency_key = request.recorded_key
-        await self._refuse_double_entry(key, subject.registration, body.amount_minor, idempotency_key)
+        await self._refuse_double_entry(key, access.registration, body.amount_minor, idempotency_key)
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
         if body.mistaken:
-            payment = await self._prepare_reversal(key, subject, body, idempotency_key)
-        await self._actions.pay(key, subject.registration, payment, idempotency_key)
-        return await self._booking_out(request, subject)
+            payment = await self._prepare_reversal(key, access, body, idempotency_key)
+        await self._actions.pay(key, access.registration, payment, idempotency_key)
+        return await self._booking_out(request, access)
 
     @Operation(
         "POST",
@@ -230,9 +230,9 @@ class BookingPaymentOperations:
         if body.payment is UNSET:
             raise invalid_body(FieldFault("/payment", "missing"))
         registration = access.registration
-        identity = command_id((key.organizer, "reverse payment", key.id, registration.id, idempotency_key))
+        reversal_id = command_id((key.organizer, "reverse payment", key.id, registration.id, idempotency_key))
         reversal = SharedPayment(
-            "recordPayment", body.amount_minor, undo=True, identity=identity, payment=body.payment
+            "recordPayment", body.amount_minor, undo=True, identity=reversal_id, payment=body.payment
         )
         if await self._actions.was_requested(key, registration, idempotency_key):
             return reversal
@@ -252,7 +252,7 @@ class BookingPaymentOperations:
         line = lines[registration.id]
         # A reversed transfer from a bank statement returns to the review queue, to be assigned again.
         if is_imported_reference(line.payment.reference):
-            await self._transfers.reopen(access.cached_event.event, line, -body.amount_minor, identity)
+            await self._transfers.reopen(access.cached_event.event, line, -body.amount_minor, reversal_id)
         return reversal
 
     async def _check_sees_all(self, request: HttpRequest, access: RegistrationAccess) -> None:
@@ -263,7 +263,7 @@ class BookingPaymentOperations:
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
     async def _booking_out(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
-        """The present state of the occurrences that the caller may see."""
+        """Build the response from the current state of the occurrences that the caller may see."""
         registration = await self._queries.registration(access.registration.id) or access.registration
         order = await self._actions.dates.order_occurrences(registration)
         visible = occurrences = order.held

@@ -89,7 +89,7 @@ class PaymentListOperations:
         offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
         # Read the search index from the start, because the offset applies to the merged list.
         page, journal_movements = (
-            await self._people.money(event.id, 0, offset + limit),
+            await self._people.money(event.id, offset=0, limit=offset + limit),
             await self._only_in_journal(event),
         )
         newest = sorted(
@@ -161,15 +161,18 @@ class PaymentListOperations:
                     previous.amount_minor if previous else 0
                 )
                 movements[row.seq, entry.kind] = Movement(
-                    row.registration, entry.source, amount_minor, row.at_ms, "",
-                    entry.refund or entry.payment, "", (entry.payer,), entry.kind,
+                    row.registration, entry.source, amount_minor, row.at_ms, reference="",
+                    id=entry.refund or entry.payment, day="", payers=(entry.payer,), kind=entry.kind,
                 )  # fmt: skip
         # A returned refund is listed twice, so add the original outgoing movement.
-        sent = [
+        original_refunds = [
             replace(
-                item, kind=EntryKind.REFUND, amount_minor=-item.amount_minor, at_ms=sent_ms.get(item.id, 0)
+                movement,
+                kind=EntryKind.REFUND,
+                amount_minor=-movement.amount_minor,
+                at_ms=sent_ms.get(movement.id, 0),
             )
-            for item in movements.values()
-            if item.kind is EntryKind.REFUND_FAILED
+            for movement in movements.values()
+            if movement.kind is EntryKind.REFUND_FAILED
         ]
-        return [*movements.values(), *sent]
+        return [*movements.values(), *original_refunds]

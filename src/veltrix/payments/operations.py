@@ -182,11 +182,11 @@ def _command_for(
 
 def _mistaken_payment(statement: Statement, body: PaymentBody) -> PaymentLine:
     """Return the payment to reverse. Raises `Problem` if the amount cannot be reversed."""
-    named = [line for line in statement.payments if body.payment in (UNSET, line.payment.id)]
-    lines = [line for line in named if line.held_minor]
+    candidates = [line for line in statement.payments if body.payment in (UNSET, line.payment.id)]
+    lines = [line for line in candidates if line.held_minor]
     lines = [line for line in lines if body.reference and line.payment.reference == body.reference] or lines
     if not lines or lines[-1].reversible_minor < -body.amount_minor:
-        raise reversal_problem(lines[-1:] or named[-1:], -body.amount_minor)
+        raise reversal_problem(lines[-1:] or candidates[-1:], -body.amount_minor)
     return lines[-1]
 
 
@@ -255,7 +255,10 @@ class ManualPaymentOperations:
         command: ReversePayment,
         body: PaymentBody,
     ) -> ReversePayment:
-        """Name the payment in the command, unless this is a retry. Raises `Problem`."""
+        """Return the command with the id of the payment to reverse, or unchanged on a retry.
+
+        Raises `Problem`.
+        """
         cached_event, gateway = access.cached_event, self._submitter.gateway
         # Compute the command's id and fingerprint, to find the decision of an earlier attempt.
         content = fingerprint_content((identity.route, access.registration.id), body)
@@ -294,11 +297,13 @@ class ManualPaymentOperations:
     async def decide_refund(
         self, request: HttpRequest, body: ReturnBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        chosen = [
+        chosen_options = [
             name for name in ("percent", "keep", "from_day", "elsewhere", "unused") if getattr(body, name)
         ]
-        if len(chosen) > 1 and (body.from_day or body.elsewhere or body.unused):
-            raise invalid_body(FieldFault(f"/{chosen[-1]}", "one_decision", {"other": chosen[0]}))
+        if len(chosen_options) > 1 and (body.from_day or body.elsewhere or body.unused):
+            raise invalid_body(
+                FieldFault(f"/{chosen_options[-1]}", "one_decision", {"other": chosen_options[0]})
+            )
         # Refuse the request while the event's partition runs rules that are too old for this refund.
         version = rules_for_refund(access.cached_event.event, body.percent)
         await self._submitter.gateway.require_rules(access.cached_event.partition, version)

@@ -291,12 +291,12 @@ class RefundFileOperations:
             raise Problem("no_refund_by_file")
         # Remember the file's id, so that `_replay_file` can answer an idempotent retry.
         request.result = record.id
-        return _file_out(record, [])
+        return _file_out(record, outdated=[])
 
     async def _replay_file(self, request: HttpRequest) -> RefundFileOut:
         request.params = {"file": request.result, **request.params}
         event = (await load_own_event(self._event_cache, request)).event
-        return _file_out(await self._find(event, request), [])
+        return _file_out(await self._find(event, request), outdated=[])
 
     @Operation(
         "GET",
@@ -378,8 +378,8 @@ class RefundFileOperations:
         debtor = _debtor_account(event, await self._refunds.addresses.postal_address(event.organizer))
         transfers = await self._sepa_transfers(record, event.spec.title.best(""))
         now = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
-        name = f'attachment; filename="{record.id}.xml"'
-        headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
+        disposition = f'attachment; filename="{record.id}.xml"'
+        headers = [(b"content-disposition", disposition.encode()), (b"cache-control", b"no-store")]
         return HttpResponse(200, credit_transfers(record.id, debtor, transfers, now), headers, XML.encode())
 
     @Operation(
@@ -396,7 +396,7 @@ class RefundFileOperations:
         problems=("unknown_event", "not_found", "refund_file_closed", "upgrade_in_progress"),
     )
     async def mark_sent(self, request: HttpRequest, event: Event) -> RefundFileOut:
-        return _file_out(await self._files.mark_sent(await self._find(event, request)), [])
+        return _file_out(await self._files.mark_sent(await self._find(event, request)), outdated=[])
 
     @Operation(
         "DELETE",
@@ -412,6 +412,7 @@ class RefundFileOperations:
         await self._files.discard(await self._find(event, request))
 
     async def _find(self, event: Event, request: HttpRequest) -> Record[RefundFile]:
+        """Load the file in the request's path, if the API key may access all its events. Raises `Problem`."""
         record = await self._store.get(event, request.params["file"])
         if record is None or not all(
             request.organizer_key.sees(entry.event) for entry in record.value.entries if entry.event
@@ -450,10 +451,10 @@ class RefundFileOperations:
         """Whether a bank transfer in an open file must no longer be sent, because its account is erased or
         unusable, or the refund is no longer owed.
         """
-        others = await self._accounts.accounts_in_files(
+        other_accounts = await self._accounts.accounts_in_files(
             [PendingEntry(record, entry) for entry in entries[1:]]
         )
-        if account is None or None in others or find_obstacle(event, account, address):
+        if account is None or None in other_accounts or find_obstacle(event, account, address):
             return True
         if not entries[0].account.entered and account.iban in await self._accounts.own.ibans(event):
             return True
@@ -466,26 +467,30 @@ class RefundFileOperations:
 
     async def _sepa_transfers(self, record: Record[RefundFile], title: str) -> list[SepaCreditTransfer]:
         """Return the file's SEPA transfers. Raises `Problem` if any of them is outdated."""
-        transfers, uses = [], Counter[str]()
+        transfers, reference_counts = [], Counter[str]()
         for transfer, entries in zip(await self._transfers(record), record.value.transfers(), strict=True):
             if (account := transfer.account) is None or transfer.outdated:
                 raise Problem("refund_file_outdated")
             reference = await self._payers_reference(transfer.registration, entries[0].payer)
-            uses[reference] += 1
-            unique = reference if uses[reference] == 1 else f"{reference}-{uses[reference]}"
+            reference_counts[reference] += 1
+            unique_reference = (
+                reference
+                if reference_counts[reference] == 1
+                else f"{reference}-{reference_counts[reference]}"
+            )
             transfers.append(
                 SepaCreditTransfer(
                     account.account_holder,
                     account.iban,
                     transfer.amount_minor,
-                    unique,
+                    unique_reference,
                     f"{reference} {title}",
                 )
             )
         return transfers
 
     async def _payers_reference(self, registration_id: str, payer: str) -> str:
-        """The reference that the payer was given, also if the ticket has moved to another registration."""
+        """Return the payment reference that the payer was given, even if the ticket was transferred since."""
         registration = await self._registration(registration_id)
         buyer = await find_buyer(self._queries, registration, payer)
         return payment_reference(registration if buyer is None else buyer.registration, payer)
@@ -512,7 +517,7 @@ def parse_bank_account(holder: str, iban: str) -> BankAccount:
 
 
 def _debtor_account(event: Event, address: PostalAddress | None = None) -> SepaDebtorAccount:
-    """The organizer's account, which refunds are sent from. Raises `Problem`."""
+    """Return the organizer's account, which refunds are sent from. Raises `Problem`."""
     terms = event.spec.payment
     if terms is None or terms.transfer is None:
         raise Problem("no_bank_account")

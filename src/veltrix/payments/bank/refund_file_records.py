@@ -42,7 +42,7 @@ class RefundFileEntry(msgspec.Struct):
     registration: str
     amount_minor: int
     money: str
-    """The reference of the payment that rules version 10 refunds first."""
+    """The reference of the payment to refund first. Only set under release 0.7.0's business rules."""
     account: EncryptedAccount
     refused: bool = False
     """Whether recording the refund failed because the money had been refunded in another way."""
@@ -83,7 +83,7 @@ class RefundFile(msgspec.Struct):
         return sum(entry.amount_minor for entry in self.entries)
 
     def transfers(self) -> list[list[RefundFileEntry]]:
-        """The entries of each bank transfer."""
+        """Return the entries, grouped by bank transfer."""
         transfers = dict[tuple[str, int], list[RefundFileEntry]]()
         for entry in self.entries:
             transfers.setdefault(entry.transfer_key, []).append(entry)
@@ -116,25 +116,28 @@ class RefundFileStore:
         return record if record is not None and record.document.event == event.id else None
 
     def pending_files(self, organizer: str, event: str = "") -> AsyncIterator[Record[RefundFile]]:
-        """The files that are neither sent nor discarded."""
+        """Yield the files that are neither sent nor discarded."""
         return self.files(organizer, (FileState.OPEN, FileState.SENDING), event)
 
     async def files(
         self, organizer: str, states: Container[FileState], event: str = ""
     ) -> AsyncIterator[Record[RefundFile]]:
-        """The files in these states, the newest first."""
+        """Yield the files in these states, newest first."""
         async for record in self.records.scan(organizer, event=event):
             if record.value.state in states:
                 yield record
 
     async def pending_entries(self, occurrences: Iterable[BookedOccurrence]) -> dict[str, list[PendingEntry]]:
-        """The entries of these registrations, by their ids. A booking may be in the file of any of its
-        events."""
+        """Return the pending entries of these registrations, by registration id.
+
+        A booking of several dates may be in the file of any of its events, so it requires a search of all the
+        organizer's files. An empty event id in `scopes` stands for such a search.
+        """
         entries, scopes = dict[str, list[PendingEntry]](), set[tuple[str, str]]()
         for registration, event in occurrences:
             entries[registration.id] = []
-            is_alone = registration.booking is UNSET and event.spec.series is None
-            scopes.add((event.organizer, event.id if is_alone else ""))
+            is_single_event = registration.booking is UNSET and event.spec.series is None
+            scopes.add((event.organizer, event.id if is_single_event else ""))
         for organizer, event_id in sorted(scopes):
             if event_id and (organizer, "") in scopes:
                 continue

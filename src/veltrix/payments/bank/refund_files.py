@@ -3,9 +3,9 @@
 Each step first stores the file's new state with a due time for background work, and then submits one command
 per entry. Command ids are derived from the file id, so any process can finish the step after a crash.
 
-The `BeginRefund` command reserves an open file's amounts, so that they cannot be refunded twice. It came with
-the version of the business rules that introduced the payment journal (`has_journal`). Files created under
-version 10 are reserved once their event's log partition is upgraded.
+The `BeginRefund` command reserves an open file's amounts, so that they cannot be refunded twice. It requires
+business rules with the payment journal (`has_journal`), which those of release 0.7.0 lack. The amounts of a
+file that was created without the journal are reserved once its event's log partition is upgraded.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class RefundFiles:
         self._mails = mails
         self.work = DueWork(WorkKind.REFUND_FILE, store.records, self.resume, retries, leased=False)
         self._searched_partitions = 0
-        """How many partitions had the journal at the last search for files of the old rules."""
+        """How many partitions had the journal at the last search for files with unreserved entries."""
 
     async def create(
         self, event: Event, can_see: Callable[[str], bool], random_id: bytes
@@ -88,9 +88,9 @@ class RefundFiles:
         Idempotent for the same `random_id`. Raises `Problem`.
         """
         file_id = _PREFIX + random_id.hex()
-        if (earlier := await self._store.records.get(event.organizer, file_id)) is not None:
-            earlier = await self.resume(earlier)
-            return earlier if earlier.value.entries else None
+        if (existing := await self._store.records.get(event.organizer, file_id)) is not None:
+            existing = await self.resume(existing)
+            return existing if existing.value.entries else None
         async with self._lock(event.organizer) as has_lock:
             refunds, has_unconfirmed = list[BankRefund](), False
             async for refund in self._refunds.outside_files(event, can_see):
@@ -141,11 +141,11 @@ class RefundFiles:
 
     async def mark_sent(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Record the refunds of a file, once. Raises `Problem`."""
-        return await self._close(record, FileState.SENDING, FileState.SENT)
+        return await self._close(record, FileState.SENDING, final=FileState.SENT)
 
     async def discard(self, record: Record[RefundFile]) -> None:
         """Discard a file, so that its refunds are owed again. Raises `Problem`."""
-        await self._close(record, FileState.DISCARDED, FileState.DISCARDED)
+        await self._close(record, FileState.DISCARDED, final=FileState.DISCARDED)
 
     async def mark_returned(self, record: Record[RefundFile], number: int) -> Record[RefundFile]:
         """Mark transfer `number` (from 1) as returned, so it is owed again. Idempotent. Raises `Problem`."""
@@ -158,7 +158,7 @@ class RefundFiles:
                 if not entry.returned and not entry.refused:
                     await self._record_return(record.id, entry)
                 entry.returned = True
-            return await self._save(record, file, 0)  # 0: no background work remains
+            return await self._save(record, file, due_ms=0)
 
     async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Finish an interrupted step, and reserve the entries that can be reserved. Raises `Problem`."""
@@ -166,8 +166,8 @@ class RefundFiles:
             return await self._finish(await self._reload(record))
 
     async def reserve_open_files(self, event: Event, registration: Registration) -> bool:
-        """Reserve the registration's money in files created under rules version 10, before a rebooking moves
-        the rest.
+        """Reserve the registration's unreserved entries in open files, so that moving the registration to
+        another date does not take that money along.
 
         Returns False if some money is in a file and cannot be reserved. Raises `Problem`.
         """
@@ -197,16 +197,16 @@ class RefundFiles:
     async def schedule_old_files(self) -> None:
         """Schedule files with unreserved entries for processing when more partitions have the journal."""
         partitions = range(self._ports.log.identity.partitions)
-        adopted = sum([await self._gateway.has_journal(partition) for partition in partitions])
-        if adopted <= self._searched_partitions:
+        upgraded_count = sum([await self._gateway.has_journal(partition) for partition in partitions])
+        if upgraded_count <= self._searched_partitions:
             return
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
             async for record in self._store.pending_files(organizer):
                 if not all(entry.reserved for entry in record.value.entries):
                     async with self._lock(organizer):
                         latest = await self._reload(record)
-                        await self._save(latest, latest.value, self._ports.clock.now_ms())
-        self._searched_partitions = adopted
+                        await self._save(latest, latest.value, due_ms=self._ports.clock.now_ms())
+        self._searched_partitions = upgraded_count
 
     @asynccontextmanager
     async def _lock(self, organizer: str) -> AsyncIterator[Callable[[], bool]]:
@@ -258,7 +258,7 @@ class RefundFiles:
             record = await self._finish(await self._reload(record))
             if record.value.state is FileState.OPEN:
                 file = replace(record.value, state=state)
-                record = await self._finish(await self._save(record, file, self._ports.clock.now_ms()))
+                record = await self._finish(await self._save(record, file, due_ms=self._ports.clock.now_ms()))
         if record.value.state is not final:
             raise Problem("refund_file_closed")
         return record
@@ -275,9 +275,9 @@ class RefundFiles:
                 file.entries, file.draft = [entry for entry in file.entries if entry.reserved], False
                 file.state = FileState.OPEN if file.entries else FileState.DISCARDED
         elif file.state is FileState.SENDING:
-            is_repeated = await self._unconfirmed.has_file(record)
+            predates_restore = await self._unconfirmed.has_file(record)
             await _run_concurrently(
-                self._record_transfer(file_id, entries, after_restore=is_repeated)
+                self._record_transfer(file_id, entries, after_restore=predates_restore)
                 for entries in file.transfers()
             )
             file.state, file.sent_ms = FileState.SENT, self._ports.clock.now_ms()
@@ -285,7 +285,7 @@ class RefundFiles:
             await _run_concurrently(self._release(file_id, entry) for entry in file.entries if entry.reserved)
         if file == record.value and not record.document.due_ms:
             return record
-        return await self._save(record, file, 0)  # 0: no background work remains
+        return await self._save(record, file, due_ms=0)
 
     async def _reserve(self, file: str, entry: RefundFileEntry) -> None:
         """Reserve an entry's amount if it is still available.
@@ -296,7 +296,7 @@ class RefundFiles:
         registration, event = occurrence = await self._occurrence(entry)
         if not await self._has_journal(event.id):
             return
-        identity, lines = _refund_id(file, entry), _lines(entry, occurrence)
+        entry_refund_id, lines = _refund_id(file, entry), _lines(entry, occurrence)
         if _has_begun(file, entry, occurrence):
             entry.reserved = True
             return
@@ -307,7 +307,7 @@ class RefundFiles:
         command = BeginRefund(
             registration.id,
             registration.person,
-            identity,
+            entry_refund_id,
             entry.amount_minor,
             MoneySource.TRANSFER,
             file,
@@ -377,8 +377,8 @@ class RefundFiles:
             payments,
             after_restore=True,
         )
-        name = f"{registration.version} {payments[0]}"
-        await self._submit(part.occurrence, "refund after restore", name, command)
+        deduplication_key = f"{registration.version} {payments[0]}"
+        await self._submit(part.occurrence, "refund after restore", deduplication_key, command)
 
     async def _record_return(self, file: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
@@ -404,12 +404,14 @@ class RefundFiles:
                 event.organizer, order, _refund_id(file, entry), entry.account.key, accounts[order], now_ms
             )
 
-    async def _submit(self, occurrence: BookedOccurrence, step: str, name: str, command: Command) -> bool:
+    async def _submit(
+        self, occurrence: BookedOccurrence, step: str, deduplication_key: str, command: Command
+    ) -> bool:
         """Submit a command, and return whether it was accepted. Raises `Problem` on a timeout."""
         registration, event = occurrence
-        identity = command_id((event.organizer, step, event.id, registration.id, name))
+        step_command_id = command_id((event.organizer, step, event.id, registration.id, deduplication_key))
         now_ms, partition = self._ports.clock.now_ms(), (await self._event_cache.find(event.id)).partition
-        envelope = Envelope(identity, event.organizer, event.id, command, Actor.ORGANIZER, now_ms, "")
+        envelope = Envelope(step_command_id, event.organizer, event.id, command, Actor.ORGANIZER, now_ms, "")
         outcome = await self._gateway.append_and_wait(envelope, partition, limits.WAIT_MAX_S, "")
         if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable").retry_after(5)
@@ -454,7 +456,7 @@ def _has_begun(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) 
 def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
     """Return the refund id for an entry that was recorded without being reserved, or raise `Problem`.
 
-    The refund is found by its amount, because older rules did not always store the reference.
+    The refund is found by its amount, because rules without the journal did not always store the reference.
     """
     refunds = [
         refund
@@ -470,7 +472,6 @@ def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurr
 
 
 def _lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:
-    """The payments that an entry refunds."""
     return [
         line for line in transfer_lines(occurrence) if not entry.payments or line.payment.id in entry.payments
     ]
@@ -479,14 +480,24 @@ def _lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[Payment
 def _end_refund_command(
     file: str, entry: RefundFileEntry, registration: Registration, status: RefundStatus, *, announced: bool
 ) -> EndRefund:
-    identity, source = _refund_id(file, entry), MoneySource.TRANSFER
+    entry_refund_id, source = _refund_id(file, entry), MoneySource.TRANSFER
     return EndRefund(
-        registration.id, registration.person, identity, status, entry.amount_minor, source, file, announced
+        registration.id,
+        registration.person,
+        entry_refund_id,
+        status,
+        entry.amount_minor,
+        source,
+        file,
+        announced,
     )
 
 
 async def _run_concurrently(steps: Iterable[Awaitable[None]]) -> None:
-    """Run the steps, some at a time. After a failure, no step is left running without the lock."""
+    """Run the steps with limited concurrency.
+
+    An error is raised only after all workers have ended, so that no step outlives the caller's lock.
+    """
     remaining = iter(steps)
 
     async def work() -> None:

@@ -1,7 +1,7 @@
 """Limits a refund file (a SEPA batch for the bank) while an upgrade from release 0.7.0 is incomplete.
 
-That release and version 10 of the business rules support only one entry and one bank transfer per
-registration, and an entry can refer to at most one payment. The remaining refunds are left for the next file.
+That release supports only one entry and one bank transfer per registration, and an entry can refer to at most
+one payment. The remaining refunds are left for the next file.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from veltrix.payments.bank.refund_list import BankRefund, RefundPart
 
 def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
     """Yield refunds that share no registration, each reduced to what one entry can record."""
-    used = set[str]()
+    used_registrations = set[str]()
     for refund in refunds:
         registrations = {refund.registration.id, *(part.occurrence.registration.id for part in refund.parts)}
-        if used.isdisjoint(registrations):
-            used |= registrations
+        if used_registrations.isdisjoint(registrations):
+            used_registrations |= registrations
             yield refund._replace(parts=[_limit_to_one_payment(part) for part in refund.parts])
 
 
@@ -28,11 +28,15 @@ def reference_to_take_from(part: RefundPart) -> str:
     The result is empty if the refund covers all payments, or if none of its payments has a reference.
     """
     registration, event = part.occurrence
-    held = [line for line in statement_of(event, registration).payments if line.held_minor]
-    if len(held) == len(part.routes):
+    lines_with_money = [line for line in statement_of(event, registration).payments if line.held_minor]
+    if len(lines_with_money) == len(part.routes):
         return ""
-    named = [route.line for route in part.routes if route.line.payment.reference]
-    return max(named, key=lambda line: line.owed_minor).payment.reference if named else ""
+    lines_with_reference = [route.line for route in part.routes if route.line.payment.reference]
+    return (
+        max(lines_with_reference, key=lambda line: line.owed_minor).payment.reference
+        if lines_with_reference
+        else ""
+    )
 
 
 def _limit_to_one_payment(part: RefundPart) -> RefundPart:

@@ -152,7 +152,7 @@ class BankRefundList:
         self.addresses = addresses
 
     async def outside_files(self, event: Event, can_see: Callable[[str], bool]) -> AsyncIterator[BankRefund]:
-        """All refunds that are in no file."""
+        """Yield all refunds of the event that are not in a refund file yet."""
         # Reload the cached IBANs of the organizer's own accounts.
         await self._accounts.own.refresh(event.organizer)
         after: int | None = -1
@@ -168,7 +168,9 @@ class BankRefundList:
         """Return the refunds of up to `limit` registrations after the arrival number `after`, and the next
         page's cursor.
 
-        Other occurrences are included if `can_see` allows. A part is listed only with its first registration.
+        A refund includes the booking's other occurrences if `can_see` accepts their event ids. If a booking
+        has several registrations for this event, a part that they share is listed only with the first to
+        arrive.
         """
         filters = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
         if not await self._series_reader.is_sold_individually(event):
@@ -184,7 +186,7 @@ class BankRefundList:
         bookings = {
             registration.id: await self._booking(event, registration, can_see) for registration in page
         }
-        earlier = {
+        preceding_in_booking = {
             registration.id: [
                 other
                 for other, _ in bookings[registration.id]
@@ -194,16 +196,16 @@ class BankRefundList:
             ]
             for registration in page
         }
-        for other in (other for others in earlier.values() for other in others):
+        for other in (other for others in preceding_in_booking.values() for other in others):
             bookings[other.id] = bookings.get(other.id) or await self._booking(event, other, can_see)
         parts = await self._parts(
-            {item.registration.id: item for booking in bookings.values() for item in booking}
+            {booked.registration.id: booked for booking in bookings.values() for booked in booking}
         )
         refunds, address = [], await self.addresses.postal_address(event.organizer)
         for registration in page:
             already_listed = {
                 (part.occurrence.registration.id, part.transfer)
-                for other in earlier[registration.id]
+                for other in preceding_in_booking[registration.id]
                 for transfer in _transfers(bookings[other.id], parts)
                 for part in transfer
             }
@@ -214,21 +216,22 @@ class BankRefundList:
                     if (part.occurrence.registration.id, part.transfer) not in already_listed
                 ]
                 if unlisted_parts:
-                    refunds.append(
-                        BankRefund(
-                            registration,
-                            unlisted_parts,
-                            find_obstacle(event, unlisted_parts[0].account, address),
-                        )
-                    )
+                    obstacle = find_obstacle(event, unlisted_parts[0].account, address)
+                    refunds.append(BankRefund(registration, unlisted_parts, obstacle))
         return refunds, page[-1].arrival if len(page) == limit else None
 
     async def _registrations(self, criteria: Filter, after: int, limit: int) -> list[Registration]:
-        """Load matching registrations, preferring the search index: the ledger would decode every order."""
+        """Load matching registrations.
+
+        The search index is tried first, because the fallback query has to decode every order.
+        """
         with suppress(Unavailable):
             result = await self._people.find(PeopleQuery(criteria, limit=limit))
             if result.complete and result.total <= limit:
-                loaded = [await self._queries.registration(key) for key in result.registrations]
+                loaded = [
+                    await self._queries.registration(registration_id)
+                    for registration_id in result.registrations
+                ]
                 return [
                     order for order in loaded if order and order.arrival > after and criteria.matches(order)
                 ]
@@ -237,7 +240,9 @@ class BankRefundList:
     async def _booking(
         self, event: Event, registration: Registration, can_see: Callable[[str], bool]
     ) -> list[BookedOccurrence]:
-        """The registration, and then its other occurrences that were paid to the same account."""
+        """Return the registration's occurrence, followed by those booked with it and paid to the same
+        account.
+        """
         others = [
             other
             for other in await self._bookings.occurrences_of(registration)
@@ -254,21 +259,27 @@ class BankRefundList:
             if route.line.refundable_minor:
                 routes.setdefault(route.line.registration, []).append(route)
         pending = await self._files.pending_entries(occurrences[registration] for registration in routes)
-        entries = [item for items in pending.values() for item in items]
+        entries = [pending_entry for pending_entries in pending.values() for pending_entry in pending_entries]
         parts: dict[str, list[RefundPart]] = {registration: [] for registration in occurrences}
-        for item, account in zip(entries, await self._accounts.accounts_in_files(entries), strict=True):
-            registration = item.entry.registration
-            if included := [route for route in routes[registration] if entries_with(route.line, [item])]:
-                occurrence, amount_minor = occurrences[registration], item.entry.amount_minor
-                is_unconfirmed = await self._unconfirmed.has_file(item.file)
+        for pending_entry, account in zip(
+            entries, await self._accounts.accounts_in_files(entries), strict=True
+        ):
+            registration = pending_entry.entry.registration
+            if included := [
+                route for route in routes[registration] if entries_with(route.line, [pending_entry])
+            ]:
+                occurrence, amount_minor = occurrences[registration], pending_entry.entry.amount_minor
+                is_unconfirmed = await self._unconfirmed.has_file(pending_entry.file)
                 parts[registration].append(
-                    RefundPart(occurrence, included, amount_minor, account, item, is_unconfirmed)
+                    RefundPart(occurrence, included, amount_minor, account, pending_entry, is_unconfirmed)
                 )
         unconfirmed = await self._unconfirmed.payments([occurrences[registration] for registration in routes])
-        for registration, own_routes in routes.items():
-            # Money in a file still counts as owed until it is set aside, so no more is listed till then.
-            if all(item.entry.reserved for item in pending[registration]):
-                parts[registration] += _owed_parts(occurrences[registration], own_routes, unconfirmed)
+        for registration, registration_routes in routes.items():
+            # The amount of an unreserved file entry still counts as owed, and would be listed twice.
+            if all(pending_entry.entry.reserved for pending_entry in pending[registration]):
+                parts[registration] += _owed_parts(
+                    occurrences[registration], registration_routes, unconfirmed
+                )
         return parts
 
 
@@ -280,12 +291,19 @@ def _owed_parts(
         if route.line.owed_minor:
             iban = "" if route.account is None else route.account.iban
             by_recipient.setdefault((route.payer.contact.order, iban), []).append(route)
-    for owed in by_recipient.values():
-        amount_minor = sum(route.line.owed_minor for route in owed)
+    for owed_routes in by_recipient.values():
+        amount_minor = sum(route.line.owed_minor for route in owed_routes)
         is_unconfirmed = any(
-            (route.line.registration, route.line.payment.id) in unconfirmed for route in owed
+            (route.line.registration, route.line.payment.id) in unconfirmed for route in owed_routes
         )
-        yield RefundPart(occurrence, owed, amount_minor, owed[0].account, None, is_unconfirmed)
+        yield RefundPart(
+            occurrence,
+            owed_routes,
+            amount_minor,
+            owed_routes[0].account,
+            pending=None,
+            is_unconfirmed=is_unconfirmed,
+        )
 
 
 def _transfers(
@@ -299,5 +317,5 @@ def _transfers(
     for registration, _ in booking:
         for part in parts[registration.id]:
             transfers.setdefault(part.transfer, []).append(part)
-    own = {part.transfer for part in parts[booking[0].registration.id]}
-    return [transfer for key, transfer in transfers.items() if key in own or not own]
+    keys_of_first = {part.transfer for part in parts[booking[0].registration.id]}
+    return [transfer for key, transfer in transfers.items() if key in keys_of_first or not keys_of_first]

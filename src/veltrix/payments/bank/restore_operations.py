@@ -45,8 +45,8 @@ class RefundConfirmation(msgspec.Struct, forbid_unknown_fields=True):
     order: str | UnsetType = UNSET
 
     def covers(self, refund: BankRefund) -> bool:
-        is_named = self.registrations is UNSET or refund.registration.id in self.registrations
-        return is_named and self.order in (UNSET, refund.parts[0].payer.contact.order)
+        is_selected = self.registrations is UNSET or refund.registration.id in self.registrations
+        return is_selected and self.order in (UNSET, refund.parts[0].payer.contact.order)
 
 
 class RestoreOperations:
@@ -75,23 +75,27 @@ class RestoreOperations:
         problems=("unknown_event",),
     )
     async def read_tasks(self, event: Event) -> RestoreTasks:
-        restore, terms = await self._restores.last(), event.spec.payment
+        restore, payment_terms = await self._restores.last(), event.spec.payment
         if restore is None:
-            return RestoreTasks(None, False, 0, False)
+            return RestoreTasks(
+                backup_at=None, statements_due=False, unconfirmed_refunds=0, invoices_lost=False
+            )
         # `holds_until_ms` ends the grace period in which lost bank transfers can be recorded again.
         is_recent = self._clock.now_ms() < restore.holds_until_ms
         statements_due = (
-            terms is not None
-            and terms.transfer is not None
+            payment_terms is not None
+            and payment_terms.transfer is not None
             and event.created_ms < restore.restored_ms
             and restore.backup_ms < event.spec.ends_ms()
             and is_recent
             and not await self._restores.has_statement(event, restore)
         )
-        is_paid = any(ticket_type.price_minor for ticket_type in event.spec.categories)
-        invoices_lost = is_recent and is_paid and await self._issues_invoices(event.organizer)
-        count = len(await self._unconfirmed.registrations(event))
-        return RestoreTasks(format_timestamp(restore.backup_ms), statements_due, count, invoices_lost)
+        has_paid_tickets = any(ticket_type.price_minor for ticket_type in event.spec.categories)
+        invoices_lost = is_recent and has_paid_tickets and await self._issues_invoices(event.organizer)
+        unconfirmed_count = len(await self._unconfirmed.registrations(event))
+        return RestoreTasks(
+            format_timestamp(restore.backup_ms), statements_due, unconfirmed_count, invoices_lost
+        )
 
     @Operation(
         "POST",

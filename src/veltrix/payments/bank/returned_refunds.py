@@ -42,10 +42,11 @@ class ReturnedRefunds:
         self._files = files
 
     async def recognize(self, scope: EventScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
-        """Set `plan.refund` where a payment matches a sent refund by amount and reference, or else account.
+        """Set `plan.refund` for each payment that has the amount and the payment reference of a sent refund.
 
-        Each refund is matched only once. Among several candidates, one sent to that account is preferred, and
-        otherwise the oldest, because a later one may be the same refund sent again.
+        A payment without a known reference is matched by amount and IBAN. Each refund is matched only once.
+        Among several candidates, one sent to the payment's IBAN is preferred, and otherwise the oldest,
+        because a later one may be the same refund sent again.
         """
         matched_refunds = {record.value.refund for record in questions.open.values()}
         matched_refunds |= {answer.refund for answer in questions.answers.values()}

@@ -31,9 +31,9 @@ class ReversedTransfers:
         `command` is the id of the reversal. The sender is unknown if release 0.7.0 or older recorded the
         payment.
         """
-        payment, now_ms, identity = line.payment, self._clock.now_ms(), question_id(event.id, command)
+        payment, now_ms, unmatched_id = line.payment, self._clock.now_ms(), question_id(event.id, command)
         transfers = await self._accounts.transfers(event.organizer, [payment.reference])
-        transfer = transfers.get(payment.reference, ImportedTransfer("", ""))
+        transfer = transfers.get(payment.reference, ImportedTransfer(holder="", iban=""))
         recorded_day = local_day(payment.at_ms or now_ms, event.spec.time_zone).isoformat()
         question = UnmatchedPayment(
             Reason.REVERSED,
@@ -46,5 +46,5 @@ class ReversedTransfers:
             orders=[payment.payer],
         )
         payer = BankPayerDetails(transfer.text, transfer.holder, transfer.iban)
-        await self._questions.remove(event.organizer, identity)  # left by an interrupted attempt
-        await self._questions.add(event.organizer, event.id, identity, question, payer, [], now_ms)
+        await self._questions.remove(event.organizer, unmatched_id)  # left by an interrupted attempt
+        await self._questions.add(event.organizer, event.id, unmatched_id, question, payer, [], now_ms)

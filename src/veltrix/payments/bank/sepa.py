@@ -67,20 +67,23 @@ def credit_transfers(
 ) -> bytes:
     """Return the XML file. Banks execute it on the day `created`, and reject a repeated `message_id`."""
     root = ElementTree.Element("Document", xmlns=_NAMESPACE)
-    top = ElementTree.SubElement(root, "CstmrCdtTrfInitn")
-    sums = {"NbOfTxs": str(len(transfers)), "CtrlSum": _euros(sum(transfer.cents for transfer in transfers))}
+    initiation = ElementTree.SubElement(root, "CstmrCdtTrfInitn")
+    totals = {
+        "NbOfTxs": str(len(transfers)),
+        "CtrlSum": _euros(sum(transfer.cents for transfer in transfers)),
+    }
     name = {"Nm": sepa_text(sender.name, _NAME_CHARS) or _UNKNOWN}
-    head = {"MsgId": message_id, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
-    _add_element(top, "GrpHdr", head | sums | {"InitgPty": name})
+    header = {"MsgId": message_id, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
+    _add_element(initiation, "GrpHdr", header | totals | {"InitgPty": name})
     agent = {"BICFI": sender.bic} if sender.bic else {"Othr": {"Id": _UNKNOWN}}
     debtor: dict[str, object] = dict(name)
     if sender.address and any(needs_address(sender.iban, transfer.iban) for transfer in transfers):
         debtor["PstlAdr"] = _address_elements(sender.address)
-    group = _add_element(
-        top,
+    payment_info = _add_element(
+        initiation,
         "PmtInf",
         {"PmtInfId": message_id, "PmtMtd": "TRF"}
-        | sums
+        | totals
         | {
             "PmtTpInf": {"SvcLvl": {"Cd": "SEPA"}},
             "ReqdExctnDt": {"Dt": created.date().isoformat()},
@@ -91,7 +94,7 @@ def credit_transfers(
         },
     )
     for transfer in transfers:
-        element = _add_element(group, "CdtTrfTxInf", {"PmtId": {"EndToEndId": transfer.reference}})
+        element = _add_element(payment_info, "CdtTrfTxInf", {"PmtId": {"EndToEndId": transfer.reference}})
         amount = ElementTree.SubElement(ElementTree.SubElement(element, "Amt"), "InstdAmt", Ccy="EUR")
         amount.text = _euros(transfer.cents)
         _add_element(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_CHARS) or _UNKNOWN})

@@ -67,13 +67,13 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
 
 
 def iban_of(payment: StatementPayment) -> str:
-    """The payer's IBAN; empty if the statement has none, or another kind of account number."""
+    """Return the payer's IBAN, or an empty string if the statement has no SEPA account number."""
     account = "".join(payment.account.split()).upper()
     return account if is_sepa(account) else ""
 
 
 def unordered_day(day: str) -> tuple[int, ...]:
-    """A day for comparison: 4 May and 5 April are equal, because spreadsheets mix them up."""
+    """Return a key under which 4 May and 5 April are equal, because spreadsheets swap day and month."""
     if not day:
         return ()
     parsed = date.fromisoformat(day)
@@ -125,11 +125,11 @@ class SeenPaymentStore:
 
     async def load_for_days(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
         """Load, by key, the stored payments that could duplicate a payment on one of these days."""
-        subjects, undated = set(map(_day_index_key, days)), _day_index_key("")
+        index_keys, undated_key = set(map(_day_index_key, days)), _day_index_key("")
         records: dict[str, Record[SeenPayment]] = {}
         # `about` is the store's index key. An undated payment can match any day, so all records are scanned.
-        for about in [""] if undated in subjects else sorted({*subjects, undated}):
-            records |= {record.id: record async for record in self._records.scan(organizer, about=about)}
+        for index_key in [""] if undated_key in index_keys else sorted({*index_keys, undated_key}):
+            records |= {record.id: record async for record in self._records.scan(organizer, about=index_key)}
         return records
 
     async def save(

@@ -5,8 +5,8 @@ Releases up to 0.7.0 derive an id from the event, the references (or else the se
 the payment's position among payments with equal values. A new payment gets the first free position, so that
 these releases recognize it after a rollback and do not record it twice.
 
-An id is "claimed" if a stored `SeenPayment` lists it. An id that is used but unclaimed comes from an earlier
-release.
+An id is "claimed" if a stored `SeenPayment` lists it. An id that is used but unclaimed comes from one of
+those releases.
 """
 
 from __future__ import annotations
@@ -41,14 +41,16 @@ class IdGroup(NamedTuple):
 
     @classmethod
     def of(cls, payment: StatementPayment, event: str, registration: str = "") -> IdGroup:
-        subject = tuple(payment.references.get(event, ())) or payment.sender
+        references_or_sender = tuple(payment.references.get(event, ())) or payment.sender
         return cls(
-            event, registration, (subject, payment.amount_minor, payment.currency, unordered_day(payment.day))
+            event,
+            registration,
+            (references_or_sender, payment.amount_minor, payment.currency, unordered_day(payment.day)),
         )
 
     @classmethod
     def of_question(cls, question: UnmatchedPayment, payer: BankPayerDetails, event: str) -> IdGroup:
-        """The group of a payment without a reference."""
+        """Return the id group of an unmatched payment that has no payment reference."""
         sender = sender_of(payer.name, payer.text)
         return cls(event, "", (sender, question.amount_minor, question.currency, unordered_day(question.day)))
 
@@ -97,8 +99,8 @@ class IdAllocator:
             self.command_id(group, key) if group.registration else "", question_id(group.event, key)
         )
 
-    async def legacy_ids(self, group: IdGroup, rows: int) -> list[PaymentIds]:
-        """Return the group's ids that earlier releases used. At least `rows` positions are searched."""
+    async def legacy_ids(self, group: IdGroup, min_positions: int) -> list[PaymentIds]:
+        """Return the group's ids that releases up to 0.7.0 used, searching at least `min_positions`."""
         unclaimed = list[PaymentIds]()
         for position in count(1):
             ids = self.ids_at(group, position)
@@ -106,7 +108,7 @@ class IdAllocator:
                 continue
             if ids.question in self._questions or await self.is_recorded(ids.command):
                 unclaimed.append(ids)
-            elif position >= rows and await self.decision(ids.command) is None:
+            elif position >= min_positions and await self.decision(ids.command) is None:
                 break
         return unclaimed
 

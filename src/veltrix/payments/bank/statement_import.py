@@ -92,7 +92,7 @@ class StatementReader:
         return await self._run(read_bank_file_columns, raw, params, FileOverview)
 
     async def _run(
-        self, task: Task, raw: bytes, params: StatementParseParams, kind: type[_Parsed]
+        self, task: Task, raw: bytes, params: StatementParseParams, result_type: type[_Parsed]
     ) -> _Parsed:
         async def content() -> AsyncIterator[bytes]:
             yield msgspec.json.encode(params) + b"\n"
@@ -105,7 +105,7 @@ class StatementReader:
             code = "no_bank_file" if error.limit is Limit.CRASHED else "long_statements"
             raise invalid_body(FieldFault("", code)) from None
         with output:
-            parsed = msgspec.json.decode(output.read(), type=kind)
+            parsed = msgspec.json.decode(output.read(), type=result_type)
         if parsed.faults:
             raise invalid_body(
                 *(FieldFault(fault.field, fault.code, fault.params) for fault in parsed.faults)
@@ -162,7 +162,9 @@ class StatementImporter:
                 await self._apply(request, planned, reports)
                 await run_concurrently(lambda order: self._recorder.release(request, order), unpaid)
                 events = (
-                    [ALL_EVENTS] if scope.includes("") else [event.id for event in scope.events_in_scope()]
+                    [ALL_EVENTS]
+                    if scope.is_organizer_wide
+                    else [event.id for event in scope.events_in_scope()]
                 )
                 # Record the import, which completes the task of uploading statements again after a restore.
                 await self._restores.note_statement(scope.organizer, events, self._clock.now_ms())
@@ -174,13 +176,17 @@ class StatementImporter:
     async def _apply(
         self, request: HttpRequest, planned: StatementPlan, reports: dict[str, BankPayment]
     ) -> None:
-        plans, waiting = planned.plans, list(planned.questions.open.values())
+        plans, open_questions = planned.plans, list(planned.questions.open.values())
         await close_leftover_questions(
-            self._questions, self._recorder, request, waiting, self._clock.now_ms()
+            self._questions, self._recorder, request, open_questions, self._clock.now_ms()
         )
-        seen = {plan.payment.key: plan.seen for plan in plans if plan.seen.command or plan.seen.questions}
-        await self._history.save(request.organizer_key.organizer, seen, planned.history, self._clock.now_ms())
-        for key, payment in seen.items():
+        seen_payments = {
+            plan.payment.key: plan.seen for plan in plans if plan.seen.command or plan.seen.questions
+        }
+        await self._history.save(
+            request.organizer_key.organizer, seen_payments, planned.history, self._clock.now_ms()
+        )
+        for key, payment in seen_payments.items():
             for question in payment.questions:
                 if (record := planned.questions.open.get(question)) and not record.value.payment_key:
                     await self._questions.set_payment_key(record, key)

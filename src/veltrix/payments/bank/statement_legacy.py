@@ -20,7 +20,7 @@ from veltrix.records.refund_accounts import RefundAccountStore
 
 
 class LegacyImports:
-    """Matches the payments of one file against the ids that earlier releases used."""
+    """Matches the payments of one file against the ids that releases up to 0.7.0 used."""
 
     def __init__(
         self,
@@ -39,7 +39,7 @@ class LegacyImports:
         self._now_ms = now_ms
 
     async def recognize(self, plans: Sequence[Plan]) -> None:
-        """Add the claimed ids to each `plan.seen`, or set `plan.doubtful` if the match is uncertain."""
+        """Add the claimed ids to each `plan.seen`, or flag a possible duplicate if the match is uncertain."""
         await run_concurrently(self._claim_old_key, plans)
         events = sorted(self._questions.legacy_events)
         groups: dict[IdGroup, list[Plan]] = defaultdict(list)
@@ -56,20 +56,23 @@ class LegacyImports:
         the scope count only if the payment was recorded there.
         """
         if plan.matches:
-            named = {match.named.event: match.named.id for match in reversed(plan.matches)}
-            return [IdGroup.of(plan.payment, event, registration) for event, registration in named.items()]
+            registration_by_event = {match.named.event: match.named.id for match in reversed(plan.matches)}
+            return [
+                IdGroup.of(plan.payment, event, registration)
+                for event, registration in registration_by_event.items()
+            ]
         groups = (IdGroup.of(plan.payment, event) for event in events_with_questions)
         return [
             group
             for group in groups
-            if (first := self._ids.ids_at(group, 1).question) in self._questions
-            and (self._scope.includes(group.event) or self._questions.is_recorded([first]))
+            if (first_question := self._ids.ids_at(group, 1).question) in self._questions
+            and (self._scope.includes(group.event) or self._questions.is_recorded([first_question]))
         ]
 
     async def _claim_old_key(self, plan: Plan) -> None:
         """Claim a command id from before release 0.2.
 
-        Those keys hash the whole row, so a match is certain.
+        Those ids are derived from a hash of the whole row, so a match is certain.
         """
         for match in plan.matches:
             group = IdGroup.of(plan.payment, match.named.event, match.named.id)
@@ -78,37 +81,42 @@ class LegacyImports:
                     plan.seen.command = command
 
     async def _claim_ids(self, group: IdGroup, plans: list[Plan]) -> None:
-        """Assign the group's old ids to the plans, or mark the plans as doubtful if that is ambiguous."""
+        """Assign the group's legacy ids to the plans, or flag possible duplicates if that is ambiguous.
+
+        An id is settled if its payment was recorded or its question was answered.
+        """
         unclaimed = await self._ids.legacy_ids(group, len(plans))
         open_ids = [ids for ids in unclaimed if ids.question in self._questions.open]
-        settled = [ids for ids in unclaimed if ids.question not in self._questions.open]
+        settled_ids = [ids for ids in unclaimed if ids.question not in self._questions.open]
         remaining_plans = await self._claim_open_questions(plans, open_ids)
-        if not remaining_plans or (not settled and len(plans) - len(remaining_plans) == len(open_ids)):
+        if not remaining_plans or (not settled_ids and len(plans) - len(remaining_plans) == len(open_ids)):
             return
-        if len(remaining_plans) > len(settled) or await self._may_be_new(group, remaining_plans, settled):
+        if len(remaining_plans) > len(settled_ids) or await self._may_be_new(
+            group, remaining_plans, settled_ids
+        ):
             for plan in remaining_plans:
                 plan.doubtful = True
             return
-        for plan, ids in zip(remaining_plans, settled, strict=False):
+        for plan, ids in zip(remaining_plans, settled_ids, strict=False):
             if await self._ids.is_recorded(ids.command):
                 plan.seen.command = ids.command
             else:
                 plan.seen.questions += (ids.question,)
 
-    async def _claim_open_questions(self, plans: list[Plan], waiting: list[PaymentIds]) -> list[Plan]:
+    async def _claim_open_questions(self, plans: list[Plan], open_ids: list[PaymentIds]) -> list[Plan]:
         """Claim the open questions whose stored row equals a payment's, and return the remaining plans."""
-        records, others = [self._questions.open[ids.question] for ids in waiting], list[Plan]()
+        records, remaining_plans = [self._questions.open[ids.question] for ids in open_ids], list[Plan]()
         by_row = defaultdict(list)
         for record, payer in zip(records, await self._store.payers(records), strict=True):
             by_row[record.value.day, payer].append(record.id)
         for plan in plans:
-            if equal := by_row.get((plan.payment.day, plan.payer)):
-                plan.seen.questions += (equal.pop(0),)
+            if matching_questions := by_row.get((plan.payment.day, plan.payer)):
+                plan.seen.questions += (matching_questions.pop(0),)
             else:
-                others.append(plan)
-        return others
+                remaining_plans.append(plan)
+        return remaining_plans
 
-    async def _may_be_new(self, group: IdGroup, plans: list[Plan], settled: list[PaymentIds]) -> bool:
+    async def _may_be_new(self, group: IdGroup, plans: list[Plan], settled_ids: list[PaymentIds]) -> bool:
         """Whether the payments may be new: money is still due, the account differs from the stored one, or
         the date is after the earlier import.
         """
@@ -121,7 +129,7 @@ class LegacyImports:
         account = await self._refund_accounts.get(self._scope.organizer, match.named)
         if ibans and account is not None and account.iban not in ibans:
             return True
-        decisions = [decision for ids in settled if (decision := await self._ids.decision(ids.command))]
+        decisions = [decision for ids in settled_ids if (decision := await self._ids.decision(ids.command))]
         recorded_ms = max((decision.log_time_ms for decision in decisions), default=self._now_ms)
         zone = self._scope.events[group.event].spec.time_zone
         recorded_day, today = (local_day(at_ms, zone).isoformat() for at_ms in (recorded_ms, self._now_ms))

@@ -60,7 +60,7 @@ class Match:
     named: Registration
     """The registration that the reference belongs to."""
     current: Registration
-    """The registration that receives the money. It differs from `named` after a rebooking."""
+    """The registration that receives the money. It differs from `referenced` after a change of date."""
     balance: Balance
     payer: str
     """The id of the order whose buyer was given the reference, or empty if several people were given it."""
@@ -68,7 +68,7 @@ class Match:
 
 @dataclass(frozen=True, slots=True)
 class ReferenceMatches:
-    """Matches keyed by (event, reference number). `elsewhere` has the event ids of out-of-scope matches."""
+    """Matches keyed by (event, reference number). `out_of_scope` holds only the id of the matched event."""
 
     own: dict[tuple[str, int], Match]
     elsewhere: dict[tuple[str, int], str]
@@ -96,22 +96,26 @@ class PaymentMatcher:
             for event, numbers in payment.references.items():
                 references[event].update(numbers)
         matches, balances = ReferenceMatches({}, {}), dict[str, Balance]()
-        for event, missing in references.items():
-            async for number, named, payer in self._with_references(event, missing):
-                current = await self._bookings.current_registration(scope.organizer, named.id) or named
+        for event, event_numbers in references.items():
+            async for number, referenced, payer in self._with_references(event, event_numbers):
+                current = (
+                    await self._bookings.current_registration(scope.organizer, referenced.id) or referenced
+                )
                 if not scope.key.sees(current.event) or not any(map(scope.includes, (event, current.event))):
                     matches.elsewhere[event, number] = current.event
                     continue
                 order = await self._allocator.order(scope.key, current, only_payer(current, [payer]))
-                together = _paid_together(order, current)
-                if together[0] not in balances:
-                    balances[together[0]] = await self._balance(order, current)
-                matches.own[event, number] = Match(named, current, balances[together[0]], payer)
+                booking_ids = _paid_together(order, current)
+                if booking_ids[0] not in balances:
+                    balances[booking_ids[0]] = await self._balance(order, current)
+                matches.own[event, number] = Match(referenced, current, balances[booking_ids[0]], payer)
         return matches
 
     async def debtors(self, scope: StatementScope, excluded: Iterable[str]) -> dict[str, DebtorIndex]:
-        """The registrations in the scope that have an amount due or expired unpaid, by currency. A booking is
-        represented by its first occurrence."""
+        """Return the registrations in the scope that have an amount due or expired unpaid, by currency.
+
+        A booking of several dates is represented by its first date.
+        """
         debtors, skipped = defaultdict[str, list[Debtor]](list), set(excluded)
         for event in sorted(scope.events_in_scope(), key=lambda event: event.spec.starts_ms()):
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
@@ -156,15 +160,15 @@ class PaymentMatcher:
         async for page in registration_pages(self._queries, criteria, size):
             try:
                 await self._event_cache.find(criteria.event)
-            except Problem:  # its keys were destroyed after the retention period
+            except Problem:  # the event's keys were destroyed after the retention period
                 return
             yield page
             await asyncio.sleep(0)
 
     async def _balance(self, order: OrderOccurrences, registration: Registration) -> Balance:
-        split_off = await follow_transfers(self._queries, registration)
+        transferred = await follow_transfers(self._queries, registration)
         payable = payable_amounts(order, registration) | {
-            other.id: payable_minor(other) for other in split_off
+            other.id: payable_minor(other) for other in transferred
         }
         event = (await self._event_cache.find(registration.event)).event
         return Balance(
@@ -176,5 +180,5 @@ class PaymentMatcher:
 
 
 def _paid_together(order: OrderOccurrences, registration: Registration) -> list[str]:
-    """The ids of the registrations whose references lead to the same balance."""
+    """Return the ids of the registrations that were booked together and so have one balance."""
     return [occurrence.registration.id for occurrence in order.held] or [registration.id]

@@ -137,10 +137,10 @@ class StatementOperations:
         returns="The result of each row",
         problems=("unknown_event", "upgrade_in_progress"),
     )
-    async def import_statement(self, request: HttpRequest, *, records: bool = True) -> BankReport:
+    async def import_statement(self, request: HttpRequest, *, is_replay: bool = False) -> BankReport:
         """Import the statement in the request body.
 
-        The replay of an idempotent request passes `records=False`, which forces a dry run.
+        The replay of an idempotent request is always a dry run.
         """
         require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
         dry_run = request.query("dry_run").get("dry_run", "false")
@@ -149,11 +149,11 @@ class StatementOperations:
         scope = await self._scope(request)
         raw = await request.body(self._settings.current.import_max_bytes)
         statement = await cancel_on_disconnect(request, self._reader.read(raw, scope))
-        request.is_dry_run = dry_run == "true" or not records
+        request.is_dry_run = dry_run == "true" or is_replay
         return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
 
     async def _replay_statement(self, request: HttpRequest) -> BankReport:
-        return await self.import_statement(request, records=False)
+        return await self.import_statement(request, is_replay=True)
 
     @Operation(
         "POST",
@@ -193,14 +193,14 @@ class StatementOperations:
         event = scope.event or ANY_EVENT
         file = await self._files.write(scope.organizer, event, "payments", media_type, content())
         # The id is derived from the request, so an idempotent retry gets the same id.
-        upload = _UPLOAD_PREFIX + request.derive("upload", 16).hex()
+        upload_id = _UPLOAD_PREFIX + request.derive("upload", 16).hex()
         record = self._uploads.new(
-            scope.organizer, upload, _Upload(file, overview), self._ports.clock.now_ms(),
+            scope.organizer, upload_id, _Upload(file, overview), self._ports.clock.now_ms(),
             event=event, about=event_files_subject(event), expires_ms=file.expires_ms,
         )  # fmt: skip
         await self._uploads.add(record)
         path = f"/v1/events/{event}/payments/uploads" if scope.event else "/v1/bank-statements/uploads"
-        return created_response(_upload_out(upload, overview), f"{path}/{upload}")
+        return created_response(_upload_out(upload_id, overview), f"{path}/{upload_id}")
 
     @Operation(
         "GET",
@@ -255,7 +255,7 @@ class StatementOperations:
         problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
     )
     async def import_upload(
-        self, request: HttpRequest, body: BankColumns, *, records: bool = True
+        self, request: HttpRequest, body: BankColumns, *, is_replay: bool = False
     ) -> BankReport:
         scope = await self._scope(request)
         upload = await self._find_upload(request, scope)
@@ -264,11 +264,11 @@ class StatementOperations:
         raw = b"".join([part async for part in self._files.read(scope.organizer, upload.file)])
         reading = self._reader.read(raw, scope, body.columns, _DECIMAL_SEPARATORS[body.decimal])
         statement = await cancel_on_disconnect(request, reading)
-        request.is_dry_run = body.dry_run or not records
+        request.is_dry_run = body.dry_run or is_replay
         return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
 
     async def _replay_upload(self, request: HttpRequest, body: BankColumns) -> BankReport:
-        return await self.import_upload(request, body, records=False)
+        return await self.import_upload(request, body, is_replay=True)
 
     async def _scope(self, request: HttpRequest) -> StatementScope:
         return await statement_scope(self._ports.queries, await event_scope(self._event_cache, request))
@@ -281,16 +281,18 @@ class StatementOperations:
         return record.value
 
 
-def _upload_out(upload: str, overview: FileOverview) -> BankUploadOut:
-    return BankUploadOut(upload, overview.rows, overview.columns, [field.value for field in StatementField])
+def _upload_out(upload_id: str, overview: FileOverview) -> BankUploadOut:
+    return BankUploadOut(
+        upload_id, overview.rows, overview.columns, [field.value for field in StatementField]
+    )
 
 
 def _validate_columns(body: BankColumns) -> Iterator[FieldFault]:
-    known, chosen = [field.value for field in StatementField], list(body.columns.values())
+    known_fields, chosen_fields = [field.value for field in StatementField], list(body.columns.values())
     for column, field in body.columns.items():
-        if field not in known:
-            yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
-        elif chosen.count(field) > 1 and field not in _REPEATABLE_FIELDS:
+        if field not in known_fields:
+            yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known_fields)})
+        elif chosen_fields.count(field) > 1 and field not in _REPEATABLE_FIELDS:
             yield FieldFault(f"/columns/{column}", "twice")
-    if not set(_AMOUNT_FIELDS) & set(chosen):
+    if not set(_AMOUNT_FIELDS) & set(chosen_fields):
         yield FieldFault("/amount", "not_chosen")

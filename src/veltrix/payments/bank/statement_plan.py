@@ -22,13 +22,12 @@ _WORKERS: Final = 64
 
 
 class Action(Enum):
-    """What the import does with a payment. `ASK` creates a question; `WAIT` means that one is still open."""
+    """What the import does with a payment."""
 
     RECORD = auto()
     ASK = auto()
     WAIT = auto()
     KNOWN = auto()
-    """The payment was already recorded."""
     DISMISSED = auto()
     OTHER_EVENT = auto()
 
@@ -41,7 +40,7 @@ class Plan:
     seen: SeenPayment
     """The history record by which later imports recognize the payment."""
     matches: list[Match]
-    """The registrations that the payment references in the transfer's text lead to."""
+    """The registrations whose payment references occur in the transfer's text."""
     other_event: str
     """The id of a referenced event that this import does not cover, if any."""
     action: Action = Action.RECORD
@@ -86,8 +85,10 @@ def plans_with_action(action: Action, plans: Iterable[Plan]) -> list[Plan]:
 
 
 async def run_concurrently(work: Callable[[T], Awaitable[None]], items: Iterable[T]) -> None:
-    """Work on several items at a time. After an error no more are begun, and the first error is raised once
-    the others have ended."""
+    """Call `work` for the items concurrently.
+
+    After an error no more calls start, and the first error is raised once the running calls have ended.
+    """
     remaining, errors = iter(items), list[Exception]()
 
     async def worker() -> None:

@@ -85,7 +85,7 @@ class StatementPlanner:
         )
         plans = [_new_plan(payment, history.get(payment.key), matches) for payment in payments]
 
-        async def recognize(plan: Plan) -> None:
+        async def check_earlier_imports(plan: Plan) -> None:
             if await ids.is_recorded(plan.seen.command):
                 plan.action = Action.KNOWN
             else:
@@ -93,10 +93,10 @@ class StatementPlanner:
             if plan.action is Action.KNOWN:
                 _apply_reversal(plan, scope, questions)
 
-        await run_concurrently(recognize, plans_with_action(Action.RECORD, plans))
-        # Add the ids that earlier releases used for these payments, then check again with those ids.
+        await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
+        # Add the ids that releases up to 0.7.0 used for these payments, then check again.
         await legacy.recognize(plans_with_action(Action.RECORD, plans))
-        await run_concurrently(recognize, plans_with_action(Action.RECORD, plans))
+        await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
         _flag_possible_duplicates(plans, history)
         await self._returned.recognize(scope, plans_with_action(Action.RECORD, plans), questions)
         currencies = {scope.currency, *map(currency_of, scope.events_in_scope())}
@@ -107,16 +107,16 @@ class StatementPlanner:
         return StatementPlan(plans, history, questions)
 
     async def _suggest(self, scope: StatementScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
-        """Suggest registrations for each new question, and choose the event that lists it (`home`).
+        """Suggest registrations for each new question, and choose the event that lists it.
 
         Registrations that the file already references are not suggested for other payments.
         """
-        unclear, debtors = plans_with_action(Action.ASK, plans), dict[str, DebtorIndex]()
-        if any(not plan.matches for plan in unclear):
+        review_plans, debtors = plans_with_action(Action.ASK, plans), dict[str, DebtorIndex]()
+        if any(not plan.matches for plan in review_plans):
             balances = {match.balance for plan in plans for match in plan.matches}
-            named = (registration for balance in balances for registration in balance.registrations)
-            debtors = await self._matcher.debtors(scope, named)
-        for plan in unclear:
+            referenced_ids = (registration for balance in balances for registration in balance.registrations)
+            debtors = await self._matcher.debtors(scope, referenced_ids)
+        for plan in review_plans:
             payment, plan.home = plan.payment, scope.home
             if plan.matches:
                 plan.home = plan.matches[0].current.event
@@ -137,11 +137,11 @@ def _new_plan(
     references = [(event, number) for event, numbers in payment.references.items() for number in numbers]
     matches_in_scope = [matches.own[reference] for reference in references if reference in matches.own]
     # Two events can have the same references. Then the one in the scope is meant.
-    own_keys = {event_key(match.named.event) for match in matches_in_scope}
+    event_keys_in_scope = {event_key(match.named.event) for match in matches_in_scope}
     other_references = (
         reference
         for reference in references
-        if reference in matches.elsewhere and event_key(reference[0]) not in own_keys
+        if reference in matches.elsewhere and event_key(reference[0]) not in event_keys_in_scope
     )
     other_event = next((matches.elsewhere[reference] for reference in other_references), "")
     return Plan(
@@ -155,32 +155,35 @@ def _new_plan(
 
 
 def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
-    """Drop the matches that earlier questions cover. If none remain, derive the action from the questions."""
+    """Take into account the questions that earlier imports created for this payment.
+
+    Matches are dropped if their event already has an open or answered question. If nothing is left to decide,
+    the action becomes under review, dismissed or already recorded.
+    """
     question_ids = plan.seen.questions
-    waiting = [questions.open[question] for question in question_ids if question in questions.open]
+    open_questions = [questions.open[question] for question in question_ids if question in questions.open]
     if plan.matches:
-        unsettled = {
+        unsettled_events = {
             match.named.event
             for match in plan.matches
             if not questions.is_settled(question_ids, match.named.event)
         }
-        waiting = [record for record in waiting if unsettled & events_of(record)]
-        pending = unsettled.difference(*map(events_of, waiting))
-        if remaining := [match for match in plan.matches if match.named.event in pending]:
+        open_questions = [record for record in open_questions if unsettled_events & events_of(record)]
+        events_without_question = unsettled_events.difference(*map(events_of, open_questions))
+        if remaining := [match for match in plan.matches if match.named.event in events_without_question]:
             plan.partial |= len(remaining) < len(plan.matches)
             plan.matches = remaining
             return
     elif questions.is_recorded(question_ids):
-        waiting = []
+        open_questions = []
     else:
-        waiting = [record for record in waiting if scope.includes(record.document.event)]
-        if not waiting and not questions.is_settled(question_ids, scope.home):
-            plan.doubtful |= questions.has_legacy_answer(
-                question_ids
-            )  # perhaps it was recorded for that event
+        open_questions = [record for record in open_questions if scope.includes(record.document.event)]
+        if not open_questions and not questions.is_settled(question_ids, scope.home):
+            # An answer to a legacy question in another event may have recorded the payment there.
+            plan.doubtful |= questions.has_legacy_answer(question_ids)
             return
-    if waiting:
-        _wait_for(plan, waiting[0])
+    if open_questions:
+        _wait_for(plan, open_questions[0])
     else:
         plan.action = Action.DISMISSED if questions.is_dismissed(question_ids) else Action.KNOWN
 
@@ -210,14 +213,14 @@ def _flag_possible_duplicates(plans: Sequence[Plan], history: Mapping[str, Recor
         for file in plan.payment.files:
             files[file][plan.payment.key] = plan
     for file, plans_by_key in sorted(files.items()):
-        new = [
+        new_plans = [
             plan
             for plan in plans_with_action(Action.RECORD, plans_by_key.values())
             if plan.payment.files[0] == file
         ]
-        for plan in new:
+        for plan in new_plans:
             plan.doubtful |= similar.has_similar(plan.seen, plans_by_key)
-        for plan in new:
+        for plan in new_plans:
             similar.add(plan.payment.key, plan.seen)
 
 
@@ -235,15 +238,17 @@ def _classify(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
 def _reason_to_ask(plan: Plan, scope: StatementScope, currencies: set[str]) -> Reason | None:
     if plan.refund is not None:
         return Reason.RETURNED_REFUND
-    payment, targets = plan.payment, plan.targets
-    expected = [currency_of(scope.events[match.named.event]) for match in targets]
-    if payment.currency not in currencies or any(currency != payment.currency for currency in expected):
+    payment, matches = plan.payment, plan.targets
+    event_currencies = [currency_of(scope.events[match.named.event]) for match in matches]
+    if payment.currency not in currencies or any(
+        currency != payment.currency for currency in event_currencies
+    ):
         return Reason.OTHER_CURRENCY
     if plan.doubtful:
         return Reason.RECORDED_BEFORE
-    if len(targets) != 1 or plan.partial:
-        return Reason.SEVERAL_REFERENCES if targets else Reason.NO_REFERENCE
-    balance = targets[0].balance
+    if len(matches) != 1 or plan.partial:
+        return Reason.SEVERAL_REFERENCES if matches else Reason.NO_REFERENCE
+    balance = matches[0].balance
     missing_minor, total_minor = (
         balance.due_minor - payment.amount_minor,
         balance.due_minor + balance.paid_minor,
@@ -283,9 +288,11 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
         if open_counts[plan.home] <= limits.PAYMENT_QUESTIONS_MAX:
             queued_keys.add(plan.payment.key)
     for plan in plans:
-        payment, seen, named = plan.payment, plan.seen, plan.matches[0].named if plan.matches else None
+        payment, seen, referenced = plan.payment, plan.seen, plan.matches[0].named if plan.matches else None
         group = (
-            IdGroup.of(payment, plan.home) if named is None else IdGroup.of(payment, named.event, named.id)
+            IdGroup.of(payment, plan.home)
+            if referenced is None
+            else IdGroup.of(payment, referenced.event, referenced.id)
         )
         if payment.key in queued_keys:
             plan.question = (await ids.reserve(group)).question
@@ -306,16 +313,23 @@ async def unpaid_reservations(
     if any(row.reason is IgnoreReason.UNREADABLE for row in ignored):
         return
     days = {plan.payment.day for plan in plans} | {row.day for row in ignored}
-    new = [plan for plan in plans if plan.action in (Action.RECORD, Action.ASK)]
-    paying = {match.current.id for plan in new for match in plan.matches}
-    paying |= {part.registration for plan in new for part in plan.suggestion.parts}
+    new_plans = [plan for plan in plans if plan.action in (Action.RECORD, Action.ASK)]
+    possibly_paid_ids = {match.current.id for plan in new_plans for match in plan.matches}
+    possibly_paid_ids |= {part.registration for plan in new_plans for part in plan.suggestion.parts}
     for event in _events_of_account(scope, plans):
-        zone, unpaid = event.spec.time_zone, Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
+        zone, unpaid_filter = (
+            event.spec.time_zone,
+            Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE})),
+        )
         today = local_day(now_ms, zone).isoformat()
         last_day = max((day for day in days if day <= today), default="")
-        async for order in all_registrations(queries, unpaid):
+        async for order in all_registrations(queries, unpaid_filter):
             due_ms = order.overdue_since_ms
-            is_covered = due_ms and local_day(due_ms, zone).isoformat() < last_day and order.id not in paying
+            is_covered = (
+                due_ms
+                and local_day(due_ms, zone).isoformat() < last_day
+                and order.id not in possibly_paid_ids
+            )
             if is_covered and not payment_of(order).opened and overdue_until_ms(event.spec, order) <= now_ms:
                 yield order
 

@@ -68,8 +68,11 @@ class BankTransferRecorder:
         identity: str,
         transfer: ImportedTransfer,
     ) -> Registration | None:
-        """Record a payment under the command id `identity`, and remember the transfer for refunds and books.
-        Returns the registration afterwards. Raises `Problem`, also if the payment is refused."""
+        """Record a payment under the command id `identity`, and store its bank details for refunds and
+        accounting.
+
+        Returns the updated registration. Raises `Problem`, including when the payment is refused.
+        """
         key, cached_event = request.organizer_key, await self._event_cache.find(registration.event)
         command = replace(command, day=bank_day(self._clock, cached_event, registration, transfer.day))
         account = transfer.account
@@ -94,24 +97,26 @@ class BankTransferRecorder:
         )
         return updated
 
-    async def save_missing_transfers(self, organizer: str, known: Iterable[Plan]) -> None:
+    async def save_missing_transfers(self, organizer: str, recorded_plans: Iterable[Plan]) -> None:
         """Store the bank details of payments that an interrupted import recorded without them.
 
         The details are stored only under the payer's encryption key, so that erasing the payer erases them
         too.
         """
-        plans = {imported_reference(plan.payment.key): plan for plan in known if plan.matches}
+        plans = {imported_reference(plan.payment.key): plan for plan in recorded_plans if plan.matches}
         for reference in await self._refund_accounts.references_without_transfer(organizer, plans):
             plan = plans[reference]
             registration = plan.matches[0].current
-            arrivals = statement_of(await self.find_event(registration.event), registration).arrivals
-            payer = next((payment.payer for payment in arrivals if payment.reference == reference), None)
+            received_payments = statement_of(await self.find_event(registration.event), registration).arrivals
+            payer = next(
+                (payment.payer for payment in received_payments if payment.reference == reference), None
+            )
             if payer is not None and await find_buyer(self._queries, registration, payer):
                 transfer = imported_transfer(plan.payer, plan.payment.day, plan.payment.key)
                 await self._refund_accounts.save_incoming_transfer(registration, reference, transfer)
 
     async def release(self, request: HttpRequest, order: Registration) -> None:
-        """End an overdue reservation, unless it has changed."""
+        """End an overdue reservation, unless the order has changed since it was read."""
         cached_event = await self._event_cache.find(order.event)
         identity = command_id((cached_event.event.organizer, "overdue", order.id, str(order.version)))
         gateway, command = self._submitter.gateway, ReleaseHold(order.id)
@@ -172,8 +177,10 @@ async def submit_and_wait(
     command: Command,
     version: int | None = None,
 ) -> DecidedCommand:
-    """Append a command under this id, and wait for its decision. Raises `Problem` if that takes too long: the
-    same request may be sent again."""
+    """Append a command under the id `identity`, and wait for its decision.
+
+    Raises `Problem` on a timeout, after which the request can safely be retried.
+    """
     envelope = Envelope(
         identity,
         cached_event.event.organizer,

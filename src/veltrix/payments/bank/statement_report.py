@@ -69,7 +69,7 @@ class BankReport(msgspec.Struct):
 
 def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run: bool) -> BankPayment:
     """Build a payment's report from its plan. Recording it later replaces the result `would_record`."""
-    payment, targets = plan.payment, plan.targets
+    payment, matches = plan.payment, plan.targets
     report = BankPayment(
         row=payment.row,
         result="would_record",
@@ -79,8 +79,8 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
         unreadable_day=payment.unreadable_day or UNSET,
     )
     event = plan.home
-    if len(targets) == 1:
-        report.registration, event = targets[0].current.id, targets[0].current.event
+    if len(matches) == 1:
+        report.registration, event = matches[0].current.id, matches[0].current.event
     if event in scope.events and scope.key.sees(event):
         report.event = OtherEvent.of(scope.events[event], language)
     if plan.action is Action.KNOWN:
@@ -92,7 +92,7 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
         if plan.other_event in scope.events and scope.key.sees(plan.other_event):
             report.other_event = OtherEvent.of(scope.events[plan.other_event], language)
     elif plan.reason is not None:
-        matched = len(targets) == 1 and plan.reason is not Reason.OTHER_CURRENCY
+        matched = len(matches) == 1 and plan.reason is not Reason.OTHER_CURRENCY
         report.result = "question" if matched else "unmatched"
         report.reason, report.suggestion = plan.reason.value, list(plan.suggestion.parts)
         report.question = UNSET if dry_run else plan.question or UNSET

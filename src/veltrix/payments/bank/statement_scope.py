@@ -28,6 +28,10 @@ class EventScope:
     def organizer(self) -> str:
         return self.key.organizer
 
+    @property
+    def is_organizer_wide(self) -> bool:
+        return self.includes("")
+
     def includes(self, event: str) -> bool:
         """Whether the scope covers the event. The empty id (no event) needs an organizer-wide scope."""
         return event == self.event if self.event else self.key.sees(event)
@@ -58,13 +62,15 @@ async def statement_scope(queries: Queries, scope: EventScope) -> StatementScope
     """Load the events for a scope. Raises `Problem` if it is limited to events that do not exist."""
     events = {view.event.id: view.event async for view in all_events(queries, scope.organizer)}
     in_scope = [event for event in events.values() if scope.includes(event.id)]
-    paid = [event for event in in_scope if event.spec.payment is not None] or in_scope
-    if not paid and not scope.includes(""):
+    paid_events = [event for event in in_scope if event.spec.payment is not None] or in_scope
+    if not paid_events and not scope.is_organizer_wide:
         raise Problem("unknown_event")
-    home = "" if scope.includes("") else max(paid, key=lambda event: event.spec.starts_ms()).id
-    currencies = Counter(map(currency_of, paid))
+    fallback_event = (
+        "" if scope.is_organizer_wide else max(paid_events, key=lambda event: event.spec.starts_ms()).id
+    )
+    currencies = Counter(map(currency_of, paid_events))
     currency = max(currencies, key=currencies.__getitem__, default="EUR")
-    return StatementScope(scope.key, scope.event, events, home, currency)
+    return StatementScope(scope.key, scope.event, events, fallback_event, currency)
 
 
 def currency_of(event: Event) -> str:

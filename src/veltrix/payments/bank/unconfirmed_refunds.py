@@ -65,7 +65,7 @@ class UnconfirmedRefunds:
         return restore is not None and file.document.created_ms < restore.restored_ms
 
     async def registrations(self, event: Event) -> set[str]:
-        """The registrations with an unconfirmed refund."""
+        """Return the ids of the event's registrations that have an unconfirmed refund."""
         registrations = set[str]()
         async for page in _refundable_registrations(self._queries, event):
             registrations.update(registration for registration, _ in await self.payments(page))
@@ -84,8 +84,8 @@ class UnconfirmedRefunds:
 
 async def _refundable_registrations(queries: Queries, event: Event) -> AsyncIterator[list[BookedOccurrence]]:
     """Yield pages of the event's registrations that are owed a refund."""
-    wanted = Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))
-    async for page in registration_pages(queries, wanted):
+    criteria = Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))
+    async for page in registration_pages(queries, criteria):
         yield [BookedOccurrence(registration, event) for registration in page]
 
 

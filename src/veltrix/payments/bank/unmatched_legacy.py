@@ -42,7 +42,7 @@ async def close_leftover_questions(
         if key and index.is_recorded(question_id(event, key) for event in index.legacy_events):
             # Stop holding the suggested registrations' seats for this review.
             await recorder.mark_under_review(request, record.value.suggestion, record.id, answered=True)
-            await store.close(record, None, now_ms, dismissed=False)
+            await store.close(record, events=None, now_ms=now_ms, dismissed=False)
             closed.add(record.id)
     return closed
 

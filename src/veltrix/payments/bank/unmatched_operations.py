@@ -275,7 +275,7 @@ class UnmatchedPaymentOperations:
         problems=_PROBLEMS,
     )
     async def dismiss(self, request: HttpRequest) -> Settled:
-        return await self._answer(request, None)
+        return await self._answer(request, body=None)
 
     @Operation(
         "POST",
@@ -330,8 +330,8 @@ class UnmatchedPaymentOperations:
         """Whether a payment that was dismissed for one event has since been recorded for another."""
         organizer, value = question.document.organizer, question.value
         # `elsewhere` means that part of the payment is for another event.
-        is_whole = value.payment_key and not value.reversal and not value.elsewhere
-        seen = await self._history.get(organizer, value.payment_key) if is_whole else None
+        covers_whole_payment = value.payment_key and not value.reversal and not value.elsewhere
+        seen = await self._history.get(organizer, value.payment_key) if covers_whole_payment else None
         if seen is None:
             return False
         decided = await self._ports.queries.decision(seen.command) if seen.command else None
@@ -356,21 +356,21 @@ class UnmatchedPaymentOperations:
                 question = await self._questions.decide(question, parts, accept_less=body.accept_less)
                 if question is None:
                     raise Problem("unavailable").retry_after(1)
-            events = None if refund else _settled_events(question, scope)
+            settled_events = None if refund else _settled_events(question, scope)
             dismissed = not refund and _is_recorded_nowhere(question.value)
             if refund or question.value.decided:
                 await self._questions.forget_dismissed(scope.organizer, question.id)
             else:
                 await self._questions.keep_dismissed(question, self._ports.clock.now_ms())
             for other in await self._others_about_payment(question):
-                if not other.value.decided and (events is None or events_of(other) <= events):
-                    await self._close(request, other, events, dismissed=dismissed)
+                if not other.value.decided and (settled_events is None or events_of(other) <= settled_events):
+                    await self._close(request, other, settled_events, dismissed=dismissed)
             await self._record_parts(request, question)
-            await self._close(request, question, events, dismissed=dismissed, refund=refund)
+            await self._close(request, question, settled_events, dismissed=dismissed, refund=refund)
         return Settled(question.value.decided)
 
     async def _find(self, scope: EventScope, question_id: str) -> _Question | None:
-        """An open question; None if it was answered before. Raises `Problem` unknown_payment."""
+        """Return the open question, or None if it is already answered. Raises `Problem` unknown_payment."""
         question = await self._questions.get(scope.organizer, question_id)
         if question is not None and _is_in_scope(question, scope):
             return question
@@ -438,15 +438,18 @@ class UnmatchedPaymentOperations:
         _check_sum(question, [amount_minor for _, amount_minor in chosen])
         parts: dict[str, Part] = {}
         for index, (registration_id, amount_minor) in enumerate(chosen):
-            named = await self._ports.queries.registration(registration_id)
-            in_scope = named is not None and (named.id in suggested or scope.includes(named.event))
+            requested = await self._ports.queries.registration(registration_id)
+            in_scope = requested is not None and (
+                requested.id in suggested or scope.includes(requested.event)
+            )
             current = await self._current_registration(scope, registration_id) if in_scope else None
             if current is None or current.id in parts:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             event = await self._recorder.find_event(current.event)
             if currency_of(event) != question.currency:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
-            # A real payment turns test-mode tickets into real ones, which are confirmed already.
+            # A real payment turns test-mode tickets into real ones. They are already confirmed, so they must
+            # be paid in full.
             is_partial = amount_minor < statement_of(event, current).total_minor and not body.accept_less
             if current.is_test_mode and is_partial:
                 raise invalid_body(FieldFault(f"/parts/{index}/amount_minor", "practice_underpaid"))
@@ -498,7 +501,7 @@ class UnmatchedPaymentOperations:
     async def _question_out(
         self, request: HttpRequest, record: _Question, payer: BankPayerDetails | None
     ) -> PaymentQuestion:
-        question, scope, taken_from = record.value, EventScope(request.organizer_key, ""), None
+        question, scope, taken_from = record.value, EventScope(request.organizer_key, event=""), None
         suggestion = [
             await self._part_out(request, *part) for part in await self._current_suggestions(scope, question)
         ]
@@ -532,8 +535,8 @@ def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
     if not sum_minor:
         raise invalid_body(FieldFault("/parts", "missing"))
     if sum_minor > question.amount_minor or (sum_minor < question.amount_minor and not question.elsewhere):
-        most = MoneyParam(question.amount_minor, question.currency)
-        raise invalid_body(FieldFault("/parts", "wrong_sum", {"most": most}))
+        maximum = MoneyParam(question.amount_minor, question.currency)
+        raise invalid_body(FieldFault("/parts", "wrong_sum", {"most": maximum}))
 
 
 def _is_recorded_nowhere(question: UnmatchedPayment) -> bool:

@@ -41,8 +41,11 @@ _DISMISSED: Final = "payment-dismissed"
 
 
 class Reason(StrEnum):
-    """Why a payment was not recorded automatically. Releases up to 0.7.0 cannot read `reversed`, nor
-    `returned_refund`, which is therefore stored as `recorded_before` with a `refund`."""
+    """The reason why a payment was not recorded automatically.
+
+    Releases up to 0.7.0 cannot read `reversed` or `returned_refund`. A returned refund is therefore stored as
+    `recorded_before`, with `UnmatchedPayment.refund` set.
+    """
 
     NO_REFERENCE = "no_reference"
     SEVERAL_REFERENCES = "several_references"
@@ -74,7 +77,7 @@ class Part(msgspec.Struct, frozen=True):
 
 
 class BankPayerDetails(msgspec.Struct, frozen=True):
-    """What the bank says about a payment and who sent it."""
+    """The payer's message, name and account, as given in the bank statement."""
 
     text: str
     name: str = ""
@@ -174,7 +177,7 @@ def question_id(event: str, key: str) -> str:
 
 
 def events_of(question: Record[UnmatchedPayment]) -> frozenset[str]:
-    """The events that a question is about; only the empty id if it belongs to none."""
+    """Return the ids of the question's events. A question without an event has only the empty id."""
     return frozenset({question.document.event, *question.value.events})
 
 
@@ -190,8 +193,8 @@ def one_for_each_payment(questions: list[Record[UnmatchedPayment]]) -> list[Reco
         questions, key=lambda record: (not record.value.decided, not record.value.suggestion)
     ):
         value = question.value
-        is_whole = value.payment_key and not value.elsewhere and not value.reversal
-        best.setdefault(value.payment_key if is_whole else question.id, question.id)
+        covers_whole_payment = value.payment_key and not value.elsewhere and not value.reversal
+        best.setdefault(value.payment_key if covers_whole_payment else question.id, question.id)
     kept = set(best.values())
     return [question for question in questions if question.id in kept]
 
@@ -210,17 +213,21 @@ class UnmatchedPaymentStore:
         self.personal = [PersonalRecords(store, _map_payer) for store in (self._open, self._dismissed)]
 
     async def index(self, organizer: str) -> QuestionIndex:
-        waiting = {record.id: record for record in await self.list_open(organizer)}
+        open_questions = {record.id: record for record in await self.list_open(organizer)}
         answered = await self._answered.load_all(organizer)
         answers = {
             record.id: msgspec.json.decode(record.value, type=Answer) for record in answered if record.value
         }
         answers |= await self._complete_answers([record for record in answered if not record.value])
-        legacy_events = {record.document.event for record in waiting.values() if is_legacy(record.value)}
+        legacy_events = {
+            record.document.event for record in open_questions.values() if is_legacy(record.value)
+        }
         legacy_events |= {record.document.event for record in answered if answers[record.id].legacy}
-        reopened = {record.value.payment_key: record for record in waiting.values() if record.value.reversal}
+        reopened = {
+            record.value.payment_key: record for record in open_questions.values() if record.value.reversal
+        }
         dismissed = {answer.reversed_key for answer in answers.values() if answer.dismissed}
-        return QuestionIndex(waiting, answers, legacy_events, reopened, dismissed)
+        return QuestionIndex(open_questions, answers, legacy_events, reopened, dismissed)
 
     async def _complete_answers(self, records: Sequence[Record[bytes]]) -> dict[str, Answer]:
         """Fill in the empty answers of releases up to 0.7.0 with whether they recorded the payment."""
@@ -249,12 +256,11 @@ class UnmatchedPaymentStore:
         return references
 
     async def list_open(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
-        """The open questions of an event, or all; the newest first."""
+        """Return the open questions, newest first. An empty `event` means all events."""
         records = await self._open.load_all(organizer, event=event)
         return [record for record in records if await self._is_visible(record.value)]
 
     async def count_of_month(self, organizer: str, month: str) -> int:
-        """How many payments of a month wait for a decision."""
         return sum(
             is_of_month(record.value.day, format_timestamp(record.document.created_ms), month)
             for record in one_for_each_payment(await self.list_open(organizer))
@@ -302,13 +308,13 @@ class UnmatchedPaymentStore:
         await self._open.change(question, msgspec.structs.replace(question.value, payment_key=key))
 
     async def payers(self, questions: Sequence[Record[UnmatchedPayment]]) -> list[BankPayerDetails | None]:
-        """The payers of these payments; None where a suggested person was erased."""
+        """Decrypt each question's payer details. An item is None if a suggested person was erased."""
         key_ids = list({key_id for question in questions for key_id in question.value.keys})
         keys = await self._vault.keys(key_ids) if key_ids else {}
         return [_payer(question, keys) for question in questions]
 
     async def with_payers(self, organizer: str) -> list[tuple[Record[UnmatchedPayment], BankPayerDetails]]:
-        """The open and the dismissed questions whose payer was not erased."""
+        """Return the open and dismissed questions with their payers, except those that were erased."""
         questions = [*await self._open.load_all(organizer), *await self.list_dismissed(organizer)]
         pairs = zip(questions, await self.payers(questions), strict=True)
         return [(question, payer) for question, payer in pairs if payer is not None]
@@ -334,8 +340,10 @@ class UnmatchedPaymentStore:
     async def decide(
         self, question: Record[UnmatchedPayment], parts: list[Part], *, accept_less: bool
     ) -> Record[UnmatchedPayment] | None:
-        """Store the organizer's answer before it is recorded, so that it cannot change halfway. None after a
-        concurrent change."""
+        """Store the organizer's allocation before it is recorded, so that it cannot change halfway.
+
+        Returns None after a concurrent change.
+        """
         value = msgspec.structs.replace(question.value, decided=parts, accept_less=accept_less)
         return await self._open.change(question, value)
 

@@ -19,7 +19,7 @@ from veltrix.records.store import RecordStore
 def live_account_id(provider: str, number: int) -> str:
     """Return the id of a live account, such as `stripe-2`.
 
-    Account 1 has the plain provider name, under which older releases booked all money.
+    Account 1 has the plain provider name, under which all money was booked before accounts had numbers.
     """
     return provider if number == 1 else f"{provider}-{number}"
 

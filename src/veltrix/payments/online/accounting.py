@@ -1,6 +1,6 @@
 """Accounting for online payments: an event's revenue, and the breakdown of each payout from the provider.
 
-An event's totals come from the stored payment records, which follow fees and disputes. Payouts
+An event's totals come from the stored payment records, which include fees and disputes. Payouts
 are fetched from the provider, page by page.
 """
 
@@ -173,12 +173,12 @@ class OnlineAccountingOperations:
     )
     async def payouts(self, request: HttpRequest, query: Query) -> PayoutList:
         """List payouts. A cursor within a provider's page has the form `<provider cursor>~<our cursor>`."""
-        after, _, within = query.pop("cursor", "").partition("~")
-        page = await call_provider(self._payout_page(await self._payout_accounts(request), after))
-        payouts, rest = paginate(
-            page.items, attrgetter("id"), request, query | ({"cursor": within} if within else {})
+        provider_cursor, _, page_cursor = query.pop("cursor", "").partition("~")
+        page = await call_provider(self._payout_page(await self._payout_accounts(request), provider_cursor))
+        payouts, next_page_cursor = paginate(
+            page.items, attrgetter("id"), request, query | ({"cursor": page_cursor} if page_cursor else {})
         )
-        next_cursor = f"{after}~{rest}" if rest else page.after or None
+        next_cursor = f"{provider_cursor}~{next_page_cursor}" if next_page_cursor else page.after or None
         return PayoutList([_payout_out(payout) for payout in payouts], next_cursor)
 
     @Operation(
@@ -195,7 +195,7 @@ class OnlineAccountingOperations:
         """Return a payout with its totals by event and kind."""
         account, payout = await call_provider(self.find_payout(request, payout_id))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
-        pages, rest_minor = 0, payout.amount_minor
+        page_count, rest_minor = 0, payout.amount_minor
         async for page in self.movements(account, payout):
             events = await self.events_of(organizer, page)
             for movement, event in zip(page, events, strict=True):
@@ -205,21 +205,26 @@ class OnlineAccountingOperations:
                 part = parts.get(key)
                 if part is None:
                     title = await self.title_of(event)
-                    part = parts[key] = PayoutPart(event or None, title, movement.kind, 0, 0, 0)
-                part.count += not (movement.kind in _REVERSIBLE and movement.amount_minor > 0)
+                    part = parts[key] = PayoutPart(
+                        event or None, title, movement.kind, count=0, amount_minor=0, fee_minor=0
+                    )
+                is_reversal = movement.kind in _REVERSIBLE and movement.amount_minor > 0
+                part.count += not is_reversal
                 part.amount_minor += movement.amount_minor
                 part.fee_minor += movement.fee_minor
                 rest_minor -= movement.amount_minor - movement.fee_minor
-            pages += 1
-            if pages >= limits.PAYOUT_PAGES_MAX:
+            page_count += 1
+            if page_count >= limits.PAYOUT_PAGES_MAX:
                 break
-        order = list(MovementKind)
+        kind_order = list(MovementKind)
         # U+FFFF sorts the parts without an event last.
-        listed = sorted(parts.values(), key=lambda item: (item.title or "\uffff", order.index(item.kind)))
-        return PayoutShown(_payout_out(payout), listed, rest_minor)
+        sorted_parts = sorted(
+            parts.values(), key=lambda item: (item.title or "\uffff", kind_order.index(item.kind))
+        )
+        return PayoutShown(_payout_out(payout), sorted_parts, rest_minor)
 
     async def _payout_accounts(self, request: HttpRequest) -> list[StoredProviderAccount]:
-        """The current account, then the earlier live ones."""
+        """Return the current account, followed by the live accounts that it replaced."""
         current, *earlier = (await self.account(request)).by_id.values()
         return [current, *(account for account in earlier if not account.test)]
 
@@ -245,7 +250,10 @@ class OnlineAccountingOperations:
         return Page(payouts)
 
     async def find_payout(self, request: HttpRequest, payout_id: str) -> tuple[StoredProviderAccount, Payout]:
-        """A payout with its account. Raises the current account's refusal if no account has the payout."""
+        """Return a payout's account and the payout.
+
+        If no account has it, raise the current account's error.
+        """
         refusals = []
         for account in await self._payout_accounts(request):
             try:
@@ -286,7 +294,7 @@ class OnlineAccountingOperations:
         return self._payments.accounts.providers[account.provider]
 
     async def account(self, request: HttpRequest) -> StoredProviderAccount:
-        """The organizer's account. Raises `Problem`."""
+        """Return the organizer's current provider account. Raises `Problem`."""
         account = await self._payments.accounts.of(request.organizer_key.organizer)
         if account is None:
             raise Problem("no_payment_account")

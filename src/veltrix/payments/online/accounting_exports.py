@@ -188,7 +188,7 @@ def _column(name: str) -> str:
 
 
 def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
-    """Yield the rows for a payment, its refunds and its chargeback."""
+    """Yield the rows for a payment, its refunds and its chargeback, in the order of `_EVENT_COLUMNS`."""
     payment = record.value
     currency_cells, id_cells = [payment.currency], [record.id, payment.reference or payment.provider_id]
     yield [
@@ -207,7 +207,7 @@ def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
             format_timestamp(refund.at_ms),
             MovementKind.REFUND.value,
             amount_minor,
-            0,
+            0,  # no fee
             *currency_cells,
             refund.shown_state.value,
             refund.registration,
@@ -219,7 +219,7 @@ def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
             format_timestamp(payment.looked_ms or payment.paid_ms),
             MovementKind.DISPUTE.value,
             -payment.withdrawn_minor,
-            0,
+            0,  # no fee
             *currency_cells,
             "",
             payment.registration,

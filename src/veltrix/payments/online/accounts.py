@@ -80,7 +80,9 @@ class StoredProviderAccount(msgspec.Struct):
     """The last account at each other provider, by provider name."""
     notice_secret_check: SecretCheck = SecretCheck.NOT_CHECKED
     reads_disputes: bool = True
+    """Whether the API key has the permission to read disputes."""
     reads_balance: bool = True
+    """Whether the credentials have the permission to read the balance."""
     number: int = 1
     """The number that distinguishes live accounts at one provider."""
     replaced: list[StoredProviderAccount] = []
@@ -98,7 +100,9 @@ class StoredProviderAccount(msgspec.Struct):
         return {account.id: account for account in (self, *self.former.values(), *self.replaced)}
 
     def shares_secret(self, other: StoredProviderAccount) -> bool:
-        """Whether both have the same key, or read the same live balance."""
+        """Whether both accounts have the same API key, or, for a live account, the same Mollie payouts
+        token.
+        """
         has_same_token = self.has_payouts_token and self.books_secret == other.books_secret
         return self.secret == other.secret or (has_same_token and not self.test)
 
@@ -205,12 +209,14 @@ class AccountStore:
         )
 
     async def of(self, organizer: str) -> StoredProviderAccount | None:
-        """The organizer's account, if they have one at a provider that this version knows."""
+        """Return the organizer's account, or None if there is none or its provider is not supported."""
         record = await self.records.get(organizer, _ID)
         return None if record is None or record.value.provider not in self.providers else record.value
 
     async def record_check(self, organizer: str, account: StoredProviderAccount, check: SecretCheck) -> None:
-        """Store what a webhook has shown about this account's signing secret, unless it was replaced."""
+        """Store the result of verifying a webhook's signature, unless the signing secret has changed
+        since.
+        """
         if not account.notice_secret or account.notice_secret_check is check:
             return
         record = await self.records.get(organizer, _ID)
@@ -320,10 +326,10 @@ class ProviderAccounts:
             expected = ", ".join(self._store.providers)
             raise invalid_body(FieldFault("/provider", "wrong_value", {"expected": expected}))
         existing = await self._store.records.get(organizer, _ID)
-        before = None if existing is None or existing.value.provider != body.provider else existing.value
+        previous = None if existing is None or existing.value.provider != body.provider else existing.value
         account = StoredProviderAccount(
             body.provider,
-            parse_secret(body.secret) or (before.secret if before else ""),
+            parse_secret(body.secret) or (previous.secret if previous else ""),
             parse_secret(body.notice_secret),
             body.methods,
             checked_ms=now_ms,
@@ -335,8 +341,8 @@ class ProviderAccounts:
             raise invalid_body(FieldFault("/secret", "provider_key"))
         with _report_refusal_as("/secret", "provider_key_refused"):
             key_info = await provider.check(account.credentials)
-            if before is not None and before.shares_secret(account):
-                account.number = before.number
+            if previous is not None and previous.shares_secret(account):
+                account.number = previous.number
             elif not key_info.test:
                 account.number = await self._store.numbers.assign(
                     organizer, account.provider, provider, account.credentials, key_info.id, now_ms
@@ -354,7 +360,11 @@ class ProviderAccounts:
         if not await self._store.records.put(organizer, _ID, existing, account, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         self._store.recent.invalidate(organizer, _ID)
-        if existing is not None and existing.value.provider == TEST_MODE_PROVIDER != account.provider:
+        if (
+            existing is not None
+            and existing.value.provider == TEST_MODE_PROVIDER
+            and account.provider != TEST_MODE_PROVIDER
+        ):
             await self._test_mode_cleanup.end(organizer)
         return await self._account_out(request, account)
 
@@ -377,25 +387,25 @@ class ProviderAccounts:
             await self._test_mode_cleanup.end(organizer)
 
     async def _complete_secrets(
-        self, organizer: str, account: StoredProviderAccount, earlier: StoredProviderAccount
+        self, organizer: str, account: StoredProviderAccount, previous: StoredProviderAccount
     ) -> None:
-        """Register the webhook if it is missing, and take omitted secrets from the `earlier` account."""
-        gets_webhooks = (
-            earlier.id == account.id and earlier.notice_secret_check is not SecretCheck.NOT_CHECKED
+        """Register the webhook if it is missing, and take omitted secrets from the `previous` account."""
+        has_received_webhooks = (
+            previous.id == account.id and previous.notice_secret_check is not SecretCheck.NOT_CHECKED
         )
-        if not (account.notice_secret or gets_webhooks):
+        if not (account.notice_secret or has_received_webhooks):
             provider = self._store.providers[account.provider]
             with suppress(PortError):  # the organizer can create it by hand
                 account.notice_secret = await provider.register_webhook(
                     account.credentials, self._notice_url(organizer, account)
                 )
-        account.notice_secret = account.notice_secret or earlier.notice_secret
-        if (earlier.id, earlier.notice_secret) == (account.id, account.notice_secret):
-            account.notice_secret_check = earlier.notice_secret_check
+        account.notice_secret = account.notice_secret or previous.notice_secret
+        if (previous.id, previous.notice_secret) == (account.id, account.notice_secret):
+            account.notice_secret_check = previous.notice_secret_check
         if (
-            earlier.id == account.id or earlier.test or account.test
-        ):  # else it reads another account's balance
-            account.books_secret = account.books_secret or earlier.books_secret
+            previous.id == account.id or previous.test or account.test
+        ):  # the token of a different live account would read the wrong balance
+            account.books_secret = account.books_secret or previous.books_secret
 
     def _notice_url(self, organizer: str, account: StoredProviderAccount) -> str:
         return f"{self._settings.current.base_url}/payment-notices/{account.provider}/{organizer}"

@@ -26,23 +26,28 @@ class FailedRefund:
     refund: OnlineRefund
     holding: Holding
     is_legacy: bool
-    """Whether the refund failed under older business rules, which did not record failures in the
-    registration.
+    """Whether the refund failed in release 0.7.0 or older, which did not record failures in the registration.
 
-    `holding.line.failed_minor` then excludes it.
+    `holding.line.failed_minor` then excludes the refund.
     """
     owed_minor: int = 0
 
     @property
     def is_open(self) -> bool:
-        """Whether money is still owed, or the organizer has not yet seen that their own refund failed."""
+        """Whether money is still owed, or the organizer has yet to acknowledge a failure that left no
+        debt.
+        """
         return self.owed_minor > 0 or (self.refund.nothing_owed and not self.refund.seen)
 
     @property
     def is_settled(self) -> bool:
-        """Whether nothing is left to do. False while a legacy rebooking has yet to move the money."""
-        is_held = self.holding.registration.status is RegistrationStatus.HELD
-        return not self.is_open and not (self.is_legacy and is_held and not self.holding.line.held_minor)
+        """Whether nothing is left to do.
+
+        A legacy failure is not settled while its registration is on hold and has none of the payment's money:
+        after a change of date, the money may still arrive.
+        """
+        is_on_hold = self.holding.registration.status is RegistrationStatus.HELD
+        return not self.is_open and not (self.is_legacy and is_on_hold and not self.holding.line.held_minor)
 
 
 class FailedRefunds:
@@ -56,7 +61,7 @@ class FailedRefunds:
     async def of(
         self, record: Record[PaymentRecord], loaded: Mapping[str, Holding] | None = None
     ) -> list[FailedRefund]:
-        """The payment's failed refunds, the newest first. Holdings that are `loaded` are not read again."""
+        """Return the payment's failed refunds, newest first. Holdings in `loaded` are not read again."""
         failures, holdings = [], dict(loaded or {})
         for refund in reversed(record.value.refunds):
             if refund.state is not RefundState.FAILED:
@@ -80,8 +85,11 @@ class FailedRefunds:
 
 def _assign_owed(holding: Holding, failures: list[FailedRefund]) -> None:
     """Set `owed_minor` of each failure to its share of what the holding still owes."""
-    known = [failure for failure in failures if account_knows_failure(holding, failure.refund)]
-    _spread(holding.line.failed_minor, [failure for failure in known if not failure.refund.nothing_owed])
+    recorded_failures = [failure for failure in failures if account_knows_failure(holding, failure.refund)]
+    _spread(
+        holding.line.failed_minor,
+        [failure for failure in recorded_failures if not failure.refund.nothing_owed],
+    )
     if legacy := [failure for failure in failures if failure.is_legacy]:
         _spread(still_owed_minor(holding, [failure.refund for failure in legacy]), legacy)
     for failure in failures:
@@ -90,5 +98,7 @@ def _assign_owed(holding: Holding, failures: list[FailedRefund]) -> None:
 
 
 def _spread(owed_minor: int, failures: list[FailedRefund]) -> None:
-    for index, part_minor in in_turn(owed_minor, enumerate(item.refund.amount_minor for item in failures)):
+    for index, part_minor in in_turn(
+        owed_minor, enumerate(failure.refund.amount_minor for failure in failures)
+    ):
         failures[index].owed_minor = part_minor

@@ -37,12 +37,12 @@ class Holding:
 
     @property
     def is_gone(self) -> bool:
-        """Whether the registration cannot have tickets any more."""
+        """Whether the registration is no longer active, or its event is cancelled."""
         return self.registration.status not in ACTIVE or self.event.status is EventStatus.CANCELLED
 
     @property
     def unsent_minor(self) -> int:
-        """The most that can be refunded."""
+        """The refundable amount: the money held here, less the refunds that are being sent."""
         return self.line.held_minor - self.line.sending_minor
 
     def has_refund(self, refund_id: str, status: RefundStatus) -> bool:
@@ -54,7 +54,13 @@ def holding_of(event: Event, registration: Registration, payment_id: str) -> Hol
     line = next((line for line in statement.payments if line.payment.id == payment_id), None)
     if line is None:
         payment = ReceivedPayment(
-            payment_id, order_of(registration), MoneySource.PROVIDER, payment_id, 0, "", 0
+            payment_id,
+            order_of(registration),
+            MoneySource.PROVIDER,
+            reference=payment_id,
+            at_ms=0,
+            day="",
+            arrived_minor=0,
         )
         line = PaymentLine(registration.id, payment, by_previous_holder=False, refund_source=payment.source)
     return Holding(event, registration, line, {refund.id: refund for refund in statement.refunds})

@@ -168,36 +168,36 @@ class OnlinePayments:
         With `at_door`, the payer may not see the registration. With `on_page`, they return to our page in
         `language`, and unless at the door, pay for all occurrences of their booking.
         """
-        owed_with = partial(self.purchases.owed_with, all_dates=on_page and not at_door)
-        requested, unpaid = registration, await owed_with(registration)
-        opened = opened_of(unpaid[0])
-        existing = None if opened is None else await self.records.get(organizer, opened.id)
+        find_unpaid = partial(self.purchases.owed_with, all_dates=on_page and not at_door)
+        requested, unpaid = registration, await find_unpaid(registration)
+        checkout = opened_of(unpaid[0])
+        existing = None if checkout is None else await self.records.get(organizer, checkout.id)
         if existing is not None:
             existing = await self._expedite(existing)
             if await self.is_outdated(existing):  # the provider has not said whether it was paid
                 raise Problem("unavailable").retry_after(limits.PROVIDER_RETRY_S)
             if existing.value.stage is not Stage.CLOSED and not existing.value.is_abandoned:
                 return existing
-            unpaid = await owed_with(await self._ports.queries.registration(requested.id) or requested)
+            unpaid = await find_unpaid(await self._ports.queries.registration(requested.id) or requested)
         registration = unpaid[0]
         account = await self.accounts.of(organizer)
         if account is None:
             raise Problem("no_payment_account")
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
-        value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
-        value.payer, value.person, value.on_page = registration.box, registration.person, on_page
-        value.account = account.id
-        value.orders = {booked.id: order_of(booked) for booked in unpaid}
+        payment = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
+        payment.payer, payment.person, payment.on_page = registration.box, registration.person, on_page
+        payment.account = account.id
+        payment.orders = {booked.id: order_of(booked) for booked in unpaid}
         if on_page and not at_door and not is_incomplete(registration):
-            value.transferred = await self.purchases.transferred_due(registration)
-            value.orders |= dict.fromkeys(value.transferred, order_of(registration))
-        value.one_mail = len(value.orders) > 1 and not is_incomplete(registration)
-        if is_incomplete(registration) or [*value.orders] != [requested.id]:
-            value.dates = {booked.id: 0 for booked in unpaid}
-        is_lost = opened is not None and existing is None  # the restored records are older than the log
-        identity = opened.id if opened and is_lost else payment_id(registration)
-        record = await self._create_record(organizer, identity, registration, value)
-        if not value.dates:
+            payment.transferred = await self.purchases.transferred_due(registration)
+            payment.orders |= dict.fromkeys(payment.transferred, order_of(registration))
+        payment.one_mail = len(payment.orders) > 1 and not is_incomplete(registration)
+        if is_incomplete(registration) or [*payment.orders] != [requested.id]:
+            payment.dates = {booked.id: 0 for booked in unpaid}
+        is_lost = checkout is not None and existing is None  # the restored records are older than the log
+        record_id = checkout.id if checkout and is_lost else payment_id(registration)
+        record = await self._create_record(organizer, record_id, registration, payment)
+        if not payment.dates:
             command = OpenPayment(registration.id, record.id, record.value.in_test_mode)
             await submit(command)  # if refused, `_open` deletes the record
         return await self._expedite(record)
@@ -235,7 +235,10 @@ class OnlinePayments:
         return await self.check(record) if is_stuck and record.value.stage is Stage.WAITING else record
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Poll for a returning payer. If the first poll must wait, queue it first: no webhook may come."""
+        """Poll for a payer who returns from the checkout.
+
+        If the rate limit prevents the first poll, put it at the front of the queue: no webhook may come.
+        """
         record, now_ms = await self.check(record), self._ports.clock.now_ms()
         is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
@@ -244,7 +247,7 @@ class OnlinePayments:
         return record
 
     async def opened(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
-        """The open checkout of the registration's present holder."""
+        """Return the open checkout of the registration's current holder, if any."""
         opened = opened_of(registration)
         record = None if opened is None else await self.records.get(organizer, opened.id)
         if record is not None and record.value.stage is not Stage.WAITING:
@@ -262,7 +265,7 @@ class OnlinePayments:
         return None if record is None or await self.is_outdated(record) else record
 
     def wait_s(self, record: Record[PaymentRecord]) -> float:
-        """How long it takes until the provider opens this payment."""
+        """Queue a waiting payment, and return the estimated seconds until its checkout opens."""
         if record.value.stage is not Stage.WAITING:
             return 0.0
         return self._throttle(record.document.organizer).enqueue(record.id)
@@ -282,22 +285,22 @@ class OnlinePayments:
     async def _step(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
         account = await self.accounts.of(organizer)
-        bought = await self.purchases.of(record.value)
+        registrations = await self.purchases.of(record.value)
         if record.value.in_test_mode and (account is None or account.provider != TEST_MODE_PROVIDER):
             return await self.test_cleanup.delete(record)
-        if account is None or not bought:
+        if account is None or not registrations:
             return await self._store(record, record.value, now_ms + _DAY_MS)
         live_rate = None if account.test else self._rates.get(account.provider)
         self._throttle(organizer).limit = live_rate or RateLimit()
         account = account.resolve(record.value.account_id)
         try:
             if record.value.stage is Stage.WAITING:
-                return await self._open(record, bought, account)
+                return await self._open(record, registrations, account)
             if record.value.stage is Stage.OPEN:
-                return await self._poll_open(record, bought, account)
+                return await self._poll_open(record, registrations, account)
             if record.value.stage is Stage.PAID:
-                return await self._follow_paid(record, bought, account)
-            return await self._store(record, record.value, 0)
+                return await self._follow_paid(record, registrations, account)
+            return await self._store(record, record.value, due_ms=0)
         except OutcomeUnknown:
             value = deepcopy(record.value)
             value.attempt += 1
@@ -305,8 +308,8 @@ class OnlinePayments:
             raise
         except TooManyRequests:  # the limit applies to all processes together
             self._throttle(organizer).slow_down()
-            waits = record.value.stage is Stage.WAITING  # a waiting payer keeps their queue position
-            due_ms = (record.document.created_ms if waits else now_ms) + _RETRY_DELAY_MS
+            is_waiting = record.value.stage is Stage.WAITING  # a waiting payer keeps their queue position
+            due_ms = (record.document.created_ms if is_waiting else now_ms) + _RETRY_DELAY_MS
             if record.value.has_unread_webhook:
                 due_ms = await self._front_of_queue_ms(now_ms) or due_ms
             return await self._store(record, record.value, due_ms)
@@ -317,12 +320,12 @@ class OnlinePayments:
             return await self._store(record, record.value, now_ms + _DAY_MS)
 
     async def _follow_paid(
-        self, record: Record[PaymentRecord], bought: list[Registration], account: StoredProviderAccount
+        self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
         now_ms = self._ports.clock.now_ms()
         record = await self._poll_paid(record, account)
-        bought += await self.purchases.transferred_of(record.value)
-        holdings = await self.failures.holdings.follow(record.id, bought, record.value.versions)
+        registrations += await self.purchases.transferred_of(record.value)
+        holdings = await self.failures.holdings.follow(record.id, registrations, record.value.versions)
         if record.value.needs_reversal and await reverse_test_payment(
             record, holdings, self.purchases, self.statements
         ):
@@ -420,7 +423,7 @@ class OnlinePayments:
 
     async def _front_of_queue_ms(self, now_ms: int) -> int | None:
         """Return a due time just ahead of all due work, if any. An earlier one would look like a stall."""
-        for first in await self.records.due(now_ms, 1):
+        for first in await self.records.due(now_ms, limit=1):
             return first.document.due_ms - (0 if first.value.has_unread_webhook else 1)
         return None
 
@@ -438,12 +441,9 @@ class OnlinePayments:
         """Whether a recent checkout was paid at the provider, and no webhook about it was accepted."""
         value = record.value
         is_old = self._ports.clock.now_ms() > value.closes_ms + _DAY_MS
-        if (
-            value.had_webhook
-            or is_old
-            or not value.provider_id
-            or account.resolve(value.account_id).id != account.id
-        ):
+        if value.had_webhook or is_old or not value.provider_id:
+            return False
+        if account.resolve(value.account_id).id != account.id:
             return False
         if value.stage is not Stage.OPEN:
             return value.stage is Stage.PAID
@@ -463,9 +463,8 @@ class OnlinePayments:
     async def _prepare_round(self) -> None:
         """Before each round of work, make the payments due that `learn` has queued."""
         for throttle in self._throttles.values():
-            throttle.forget_until(
-                self.work.caught_up_ms - _RETRY_DELAY_MS
-            )  # a new payment is due that much later
+            # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.
+            throttle.forget_until(self.work.caught_up_ms - _RETRY_DELAY_MS)
         if self._checks_failures:
             await self._check_failures()
         while self._to_check:
@@ -478,8 +477,10 @@ class OnlinePayments:
             await self._close_if_lost(self._unclosed.pop(registration_id))
 
     async def _close_if_lost(self, numbered: NumberedFact) -> None:
-        """Close a checkout whose record a restore has lost, so that its hold can end. It cannot be polled,
-        so a comparison with the provider first shows whether it was paid."""
+        """Close a checkout whose record was lost in a restore, so that its hold can end.
+
+        It cannot be polled, so a comparison with the provider must first show whether it was paid.
+        """
         organizer, registration = numbered.fact.organizer, numbered.fact.registration
         checkout = None if registration is None else opened_of(registration)
         if registration is None or checkout is None or await self.records.get(organizer, checkout.id):
@@ -491,7 +492,7 @@ class OnlinePayments:
             await self.purchases.close_lost(registration, checkout.id)
 
     async def _check_failures(self) -> None:
-        """Make the payments with failed refunds or chargebacks due, which old rules did not record."""
+        """Queue a check of failed refunds and chargebacks, which upgraded rules may now record."""
         self._checks_failures = False
         try:
             for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
@@ -503,17 +504,13 @@ class OnlinePayments:
             self._checks_failures = True
 
     async def _create_record(
-        self, organizer: str, identity: str, registration: Registration, value: PaymentRecord
+        self, organizer: str, record_id: str, registration: Registration, value: PaymentRecord
     ) -> Record[PaymentRecord]:
         """Store and return the record of a new payment, before any other step."""
         now_ms = self._ports.clock.now_ms()
+        due_ms = now_ms + _RETRY_DELAY_MS
         record = self.records.new(
-            organizer,
-            identity,
-            value,
-            now_ms,
-            event=registration.event,
-            due_ms=now_ms + _RETRY_DELAY_MS,
+            organizer, record_id, value, now_ms, event=registration.event, due_ms=due_ms
         )
         (added,) = await self.records.add(record)
         return record if added else await self.records.get(organizer, record.id) or record
@@ -525,60 +522,60 @@ class OnlinePayments:
         account: StoredProviderAccount,
     ) -> Record[PaymentRecord]:
         """Open the checkout at the provider, once the registrations are held for this payment."""
-        if record.value.problem:  # the provider has refused, and closing was not decided in time
+        if record.value.problem:  # the provider refused to open it, and closing it timed out
             return await self._close(record, record.value.problem)
-        now_ms, bought = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
-        if not bought:
+        now_ms, held = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
+        if not held:
             is_recent = now_ms < record.document.created_ms + _OPEN_COMMAND_TIMEOUT_MS
-            if bought is None or (is_recent and not record.value.dates):
+            if held is None or (is_recent and not record.value.dates):
                 return await self._store(record, record.value, now_ms + _RETRY_DELAY_MS)
             record = await self._close(record)
             if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
                 await self.records.remove(record.document.organizer, record.id)
             return record
-        if not await self._is_payable(record, bought):  # the order changed while it was queued
+        if not await self._is_payable(record, held):  # the order changed while it was queued
             return await self._close(record)
         value = deepcopy(record.value)
         if value.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
             value.closes_ms, value.attempt = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000, value.attempt + 1
             record = await self._store(record, value, record.document.due_ms)
-        parts = {
+        shares = {
             registration.id: opened.amount_minor
-            for registration in bought
+            for registration in held
             if (opened := opened_of(registration)) is not None
         }
-        value.amount_minor = sum(parts.values()) + sum(value.transferred.values())
-        value.currency = bought[0].seats[0].currency
-        value.dates = parts if value.dates else {}
-        opening = await self._build_checkout_request(record, value, bought[0])
+        value.amount_minor = sum(shares.values()) + sum(value.transferred.values())
+        value.currency = held[0].seats[0].currency
+        value.dates = shares if value.dates else {}
+        request = await self._build_checkout_request(record, value, held[0])
         throttle = self._throttle(record.document.organizer)
         await throttle.acquire(Endpoint.CHECKOUT)
         throttle.dequeue(record.id)
         if (latest := await self._latest(record)).value.stage is not Stage.WAITING:
             return latest
         try:
-            page = await self.accounts.providers[value.provider].open(account.credentials, opening)
+            checkout = await self.accounts.providers[value.provider].open(account.credentials, request)
         except Rejected as error:
             _log.warning("payment_not_opened", payment=record.id, error=str(error))
             return await self._close(record, problem=str(error))
         value.account = account.id
-        value.stage, value.provider_id, value.url = Stage.OPEN, page.id, page.url
-        due_ms = next_poll_ms(record, bought, self._ports.clock.now_ms())
+        value.stage, value.provider_id, value.url = Stage.OPEN, checkout.id, checkout.url
+        due_ms = next_poll_ms(record, held, self._ports.clock.now_ms())
         stored = await self._store(record, value, due_ms)
-        was_only_claimed = stored.value == record.value  # by a worker, while the buyer's request opened it
+        was_only_claimed = stored.value == record.value  # a worker leased the record concurrently
         return await self._store(stored, value, due_ms) if was_only_claimed else stored
 
     async def _build_checkout_request(
         self, record: Record[PaymentRecord], value: PaymentRecord, registration: Registration
     ) -> Opening:
         document = record.document
-        entry = await self._event_cache.latest(document.event)
+        cached_event = await self._event_cache.latest(document.event)
         (data,) = await decrypt_registrations(self._ports.vault, [registration])
         return_url = self._links.page(self._links.signer.link(registration.id, registration.holder))
         if value.at_door:
             return_url = self._links.payer_page(registration)
         return_url += f"/paid?lang={value.language}" if value.on_page else "/paid"
-        if not value.at_door:  # once it is paid or closed, the registration no longer names it
+        if not value.at_door:  # the registration drops the checkout's id once it is paid or closed
             return_url += f"{'&' if value.on_page else '?'}payment={record.id}"
         webhook_url = self._links.provider_webhook(value.provider, document.organizer)
         return Opening(
@@ -586,7 +583,7 @@ class OnlinePayments:
             value.attempt,
             value.amount_minor,
             value.currency,
-            entry.event.spec.title.best(value.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
+            cached_event.event.spec.title.best(value.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
             "" if data.person is None or value.at_door else data.person.email,
             value.language,
             return_url,
@@ -596,25 +593,30 @@ class OnlinePayments:
         )
 
     async def _poll_open(
-        self, record: Record[PaymentRecord], bought: list[Registration], account: StoredProviderAccount
+        self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
-        """Poll an open checkout, or close it if it is no longer wanted. One that stays open is abandoned:
-        its hold can end, another checkout can begin, and money that still arrives is a late payment."""
+        """Poll an open checkout, or close it if it must no longer be paid.
+
+        If the provider cannot close it, it is abandoned: its hold can end, another checkout can begin, and
+        money that still arrives is a late payment.
+        """
         value = deepcopy(record.value)
         provider = self.accounts.providers[value.provider]
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         if (latest := await self._latest(record)).value.stage is not Stage.OPEN:
             return latest
-        must_close = not value.is_abandoned and not await self._is_payable(record, bought)
+        must_close = not value.is_abandoned and not await self._is_payable(record, registrations)
         if must_close:
             status = await provider.close(account.credentials, value.provider_id)
         else:
             status = await provider.look(account.credentials, value.provider_id)
         if status.state is ProviderPaymentState.PAID:
-            is_recorded = any(order.account and record.id in order.account.test_payments for order in bought)
+            is_recorded = any(
+                order.account and record.id in order.account.test_payments for order in registrations
+            )
             if not is_recorded and await self._is_obsolete_test(record):
                 return await self._close(record)
-            return await self._mark_paid(record, bought, status)
+            return await self._mark_paid(record, registrations, status)
         if status.state is ProviderPaymentState.CLOSED:
             return await self._close(record)
         value.looked_ms = self._ports.clock.now_ms()
@@ -623,7 +625,7 @@ class OnlinePayments:
                 return await self._store(record, value, value.looked_ms + _RETRY_DELAY_MS)
             value.is_abandoned, value.url = True, ""
         return await self._store(
-            record, value, next_poll_ms(record, [] if value.is_abandoned else bought, value.looked_ms)
+            record, value, next_poll_ms(record, [] if value.is_abandoned else registrations, value.looked_ms)
         )
 
     async def _poll_paid(
@@ -666,10 +668,10 @@ class OnlinePayments:
         return await self._store(record, value, document.due_ms)
 
     async def _mark_paid(
-        self, record: Record[PaymentRecord], bought: Sequence[Registration], status: ProviderPayment
+        self, record: Record[PaymentRecord], registrations: Sequence[Registration], status: ProviderPayment
     ) -> Record[PaymentRecord]:
         """Record the money, and request a refund of any late part. The payment stays due if work remains."""
-        recorded = await self.purchases.record_paid(record, bought, status.paid_minor)
+        recorded = await self.purchases.record_paid(record, registrations, status.paid_minor)
         if recorded is None:
             return await self._store(record, record.value, self._ports.clock.now_ms() + _RETRY_DELAY_MS)
         await self.statements.add_payment(record, status)
@@ -706,19 +708,19 @@ class OnlinePayments:
         value.update_from(status, now_ms)
         late = list[tuple[Holding, int]]()
         for registration, amount_minor, decided in recorded:
-            after = value.note_decision(decided)
+            updated = value.note_decision(decided)
             if (
                 value.is_test
-                and after is not None
-                and not (after.account and record.id in after.account.test_payments)
+                and updated is not None
+                and not (updated.account and record.id in updated.account.test_payments)
             ):
-                value.needs_reversal = True  # older rules recorded it as real money
+                value.needs_reversal = True  # the event's rules version recorded it as real money
             if decided.decision.outcome is not Outcome.ACCEPTED:
                 _log.error("payment_not_recorded", payment=record.id, reason=decided.decision.detail)
                 refund = self.refunds.add(value, record.id, amount_minor, RefundReason.TOO_LATE, registration)
                 refund.recorded = False
-            elif after is not None:
-                for holding in await self._holdings_after_payment(record.id, after):
+            elif updated is not None:
+                for holding in await self._holdings_after_payment(record.id, updated):
                     holder_id = holding.registration.id
                     requested = [refund for refund in value.refunds if refund.registration == holder_id]
                     late_minor = too_late_minor(holding) - sum(refund.amount_minor for refund in requested)
@@ -752,14 +754,14 @@ class OnlinePayments:
         account = await self.accounts.of(record.document.organizer)
         return account is not None and not account.test
 
-    async def _is_payable(self, record: Record[PaymentRecord], bought: Sequence[Registration]) -> bool:
+    async def _is_payable(self, record: Record[PaymentRecord], registrations: Sequence[Registration]) -> bool:
         """Whether the checkout may still be completed."""
         if await self._is_obsolete_test(record):
             return False
-        if not all([await self._is_payable_for(record, registration) for registration in bought]):
+        if not all([await self._is_payable_for(record, registration) for registration in registrations]):
             return False
         transferred = record.value.transferred
-        return not transferred or transferred == await self.purchases.transferred_due(bought[0])
+        return not transferred or transferred == await self.purchases.transferred_due(registrations[0])
 
     async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""

@@ -271,7 +271,6 @@ class OnlinePaymentOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def list(self, event: Event, query: Query) -> PaymentList:
-        """The payments of an event, the newest first."""
         limit, before = page_size(query), parse_time_cursor(query, "online-payments", event.id)
         records = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
         next_cursor = None
@@ -302,11 +301,15 @@ class OnlinePaymentOperations:
         payment_ids += [dispute.payment for dispute in disputes if dispute.payment not in payment_ids]
         if (checkout := opened_of(registration)) is not None and checkout.id not in payment_ids:
             payment_ids.append(checkout.id)
-        records = [await self._payments.records.get(event.organizer, identity) for identity in payment_ids]
-        return PaymentList([await self._organizer_view(record) for record in records if record], None)
+        records = [
+            await self._payments.records.get(event.organizer, payment_id) for payment_id in payment_ids
+        ]
+        return PaymentList(
+            [await self._organizer_view(record) for record in records if record], next_cursor=None
+        )
 
     async def refund(self, request: HttpRequest, body: RefundBody) -> JsonResponse[PaymentShown]:
-        """Request a refund, even while a worker changes the payment."""
+        """Request a refund, retrying if a worker changes the payment concurrently."""
         for _ in range(_WRITE_ATTEMPTS):
             record, is_repeated = await self._add_refund(request, body)
             if record is not None:
@@ -315,7 +318,7 @@ class OnlinePaymentOperations:
         raise Problem("unavailable").retry_after(1)
 
     async def find(self, access: RegistrationAccess, payment_id: str) -> PaymentShown | None:
-        """An online payment that was begun for the registration, or whose money it has had."""
+        """Return the payment if it was begun for the registration or paid money into it, or else None."""
         event, registration = access.cached_event.event, access.registration
         record = await self._payments.records.get(event.organizer, payment_id)
         is_related = record is not None and (
@@ -339,23 +342,23 @@ class OnlinePaymentOperations:
             holding.line.held_minor or registration.id in {record.value.registration, *record.value.versions}
         ):
             raise Problem("unknown_payment")
-        key = request.recorded_key
-        for earlier in record.value.refunds:  # a refund keeps its key for as long as it exists
-            if earlier.key == key:
-                is_same = (body.accept_less, body.seat) == (earlier.accept_less, earlier.seat)
-                if not is_same or body.amount_minor not in (None, earlier.amount_minor):
+        idempotency_key = request.recorded_key
+        for existing_refund in record.value.refunds:  # a refund keeps its key for as long as it exists
+            if existing_refund.key == idempotency_key:
+                is_same = (body.accept_less, body.seat) == (existing_refund.accept_less, existing_refund.seat)
+                if not is_same or body.amount_minor not in (None, existing_refund.amount_minor):
                     raise Problem("key_reused")
                 return record, True
         if body.seat:
             await check_refunded_ticket(self._gateway, access, body.seat)
-        left_minor = min(holding.unsent_minor, record.value.returnable_minor)
-        amount_minor = left_minor if body.amount_minor is None else body.amount_minor
-        if not 0 < amount_minor <= left_minor:
-            most = MoneyParam(left_minor, record.value.currency)
-            fault = "too_large" if left_minor else "nothing_to_refund"
+        refundable_minor = min(holding.unsent_minor, record.value.returnable_minor)
+        amount_minor = refundable_minor if body.amount_minor is None else body.amount_minor
+        if not 0 < amount_minor <= refundable_minor:
+            maximum = MoneyParam(refundable_minor, record.value.currency)
+            fault = "too_large" if refundable_minor else "nothing_to_refund"
             if record.value.withdrawn_minor:
                 fault = "payment_disputed"
-            raise invalid_body(FieldFault("/amount_minor", fault, {"most": most}))
+            raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
         value = deepcopy(record.value)
         failures = await self._payments.failures.of(
             Record(value, record.document), {registration.id: holding}
@@ -364,7 +367,7 @@ class OnlinePaymentOperations:
         refund = self._payments.refunds.add(
             value, record.id, amount_minor, RefundReason.DECIDED, registration
         )
-        refund.key, refund.accept_less, refund.seat = key, body.accept_less, body.seat
+        refund.key, refund.accept_less, refund.seat = idempotency_key, body.accept_less, body.seat
         # This request sends the refund. If a worker claimed the payment meanwhile, the result would be lost.
         lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
         return await self._payments.records.change(record, value, due_ms=lease_end_ms), False
@@ -383,7 +386,7 @@ class OnlinePaymentOperations:
     async def problems(self, event: Event) -> PaymentList:
         """List the event's payments that need the organizer's attention."""
         records = await self._payments.problems.of(event.organizer, event.id)
-        return PaymentList([await self._organizer_view(record) for record in records], None)
+        return PaymentList([await self._organizer_view(record) for record in records], next_cursor=None)
 
     @Operation(
         "GET",
@@ -397,16 +400,17 @@ class OnlinePaymentOperations:
         problems=("unknown_event",),
     )
     async def unsent(self, event: Event) -> UnsentRefunds:
-        """The money of an event that cannot be refunded automatically."""
+        """Return the event's money that cannot be refunded automatically."""
         sums = UnsentRefunds()
         unsent = await self._payments.problems.unsent(event.organizer)
-        for identity, payments in unsent.by_registration.items():
+        for registration_id, payments in unsent.by_registration.items():
             if payments[0].event.id == event.id and (
-                registration := await self._queries.registration(identity)
+                registration := await self._queries.registration(registration_id)
             ):
                 refund_minor, unsent_minor = unsent.preview(registration, cancelled=True)
                 sums.unsent_minor += unsent_minor
-                sums.registrations += 0 < refund_minor == unsent_minor
+                gets_nothing = refund_minor > 0 and unsent_minor == refund_minor
+                sums.registrations += gets_nothing
         return sums
 
     @Operation(
@@ -424,7 +428,7 @@ class OnlinePaymentOperations:
         problems=("unknown_event", "unknown_payment"),
     )
     async def dismiss(self, payment_id: str, body: DismissBody, event: Event) -> PaymentShown:
-        """Take a payment off the list. Money that was returned in another way is recorded first."""
+        """Dismiss a payment's problems, first recording any money that was refunded in another way."""
         record = await self._payments.records.get(event.organizer, payment_id)
         if record is None or record.document.event != event.id:
             raise Problem("unknown_payment")
@@ -455,10 +459,10 @@ class OnlinePaymentOperations:
         if value.mode is PaymentMode.UNKNOWN:
             if account := await accounts.of(event.organizer):
                 with suppress(Rejected):
-                    key = account.resolve(value.account_id).credentials
+                    credentials = account.resolve(value.account_id).credentials
                     value.set_mode(
                         is_test=(
-                            await accounts.providers[value.provider].look(key, value.provider_id)
+                            await accounts.providers[value.provider].look(credentials, value.provider_id)
                         ).is_test
                     )
             # This has no effect if the provider has just reported the mode.
@@ -481,7 +485,7 @@ class OnlinePaymentOperations:
         return record
 
     async def _organizer_view(self, record: Record[PaymentRecord]) -> PaymentShown:
-        """A payment as its organizer sees it, with the state of its failed refunds."""
+        """Build the organizer's view of a payment, which includes the state of its failed refunds."""
         response = payment_out(record)
         if await self._payments.is_outdated(record):
             response.url = None
@@ -495,7 +499,7 @@ class OnlinePaymentOperations:
             refund.registration = failure.holding.registration.id
             if failure.holding.line.by_previous_holder:
                 payer = await payer_of(self._queries, self._vault, record.value, failure.holding)
-                refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(None, None)
+                refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(name=None, email=None)
         return response
 
     @Operation(
@@ -513,7 +517,6 @@ class OnlinePaymentOperations:
         stored = await self._payments.accounts.of(organizer)
         accounts = stored.accounts_at(request.params["provider"]) if stored else []
         if not accounts:
-            # Count the request as a webhook that belongs to no account.
             self._webhooks.junk()
             raise Problem("not_found")
         account = accounts[0]
@@ -538,8 +541,8 @@ class OnlinePaymentOperations:
     async def _verify(
         self, request: HttpRequest, body: bytes, accounts: Sequence[StoredProviderAccount]
     ) -> tuple[StoredProviderAccount, str | None]:
-        """The account that sent a webhook, and the payment that it is about. Raises `Rejected`."""
-        account, *earlier = accounts
+        """Return the account that sent a webhook and the id of its payment. Raises `Rejected`."""
+        account, *remaining_accounts = accounts
         if account.provider == "mollie" and (payment := await self._payment_in_url(request, body)):
             return account, payment
         provider = self._payments.accounts.providers[account.provider]
@@ -548,13 +551,15 @@ class OnlinePaymentOperations:
                 account.credentials, request.headers, body, self._clock.now_ms()
             )
         except Rejected:
-            if not earlier:
+            if not remaining_accounts:
                 raise
-        return await self._verify(request, body, earlier)
+        return await self._verify(request, body, remaining_accounts)
 
     async def _payment_in_url(self, request: HttpRequest, body: bytes) -> str | None:
-        """The payment that the URL of an unsigned webhook names, if the body has the provider's id for it.
-        This saves a request to the provider. Checkouts of 0.8.0 have no payment in their URL."""
+        """Return the payment id in an unsigned webhook's URL, if the body has the provider's id for it.
+
+        This saves a request to the provider. Checkouts from release 0.8.0 have no payment id in their URL.
+        """
         match = PAYMENT_ID.search(request.scope["query_string"])
         if match is None:
             return None
@@ -570,7 +575,7 @@ def _settle_retried(failures: Sequence[FailedRefund], amount_minor: int) -> None
 
 
 def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
-    """A payment as its payer sees it."""
+    """Build the payer's view of a payment."""
     value = record.value
     return PaymentShown(
         record.id,

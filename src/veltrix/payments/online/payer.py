@@ -25,7 +25,7 @@ async def payer_of(queries: Queries, vault: Vault, payment: PaymentRecord, holdi
 async def payer_in_record(queries: Queries, vault: Vault, payment: PaymentRecord) -> Person | None:
     """Return the person who began the checkout, or None if they were erased or paid at the door.
 
-    This is the fallback for transfers under rules version 10 or earlier, which did not record the previous
+    This is the fallback for ticket transfers in release 0.7.0 or older, which did not record the previous
     holder.
     """
     registration = await queries.registration(payment.registration)

@@ -1,7 +1,7 @@
 """Mails a ticket's previous holder about the refund of their online payment.
 
 Normally, the registration identifies the payer, and recording the refund triggers the mail. This module
-covers tickets transferred under version 10 or earlier of the business rules, which did not record the
+covers tickets transferred under the business rules of release 0.7.0 or older, which did not record the
 previous holder. It takes the address from the payment's record instead.
 """
 
@@ -58,8 +58,11 @@ class PayerRefundMails:
         """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome."""
         organizer, registration, spec = record.document.organizer, holding.registration, holding.event.spec
         # If the registration records both the refund and its payer, the regular refund mail is sent.
-        has_fact = registration.account is not UNSET and refund.recorded
-        if has_fact and await find_buyer(self._queries, registration, holding.line.payment.payer) is not None:
+        is_recorded = registration.account is not UNSET and refund.recorded
+        if (
+            is_recorded
+            and await find_buyer(self._queries, registration, holding.line.payment.payer) is not None
+        ):
             return
         payer = await payer_in_record(self._queries, self._vault, record.value)
         if payer is None or not payer.email:

@@ -11,13 +11,24 @@ from veltrix.payments.online.records import PaymentRecord
 from veltrix.records.store import Record
 
 _INTERVALS_MS: Final = (180_000, 600_000, 3_600_000)
-"""Each interval applies until the checkout is as old as the next interval."""
+"""A checkout is polled every 3 minutes until it is 10 minutes old, every 10 minutes until it is an hour
+old, and then hourly.
+"""
 
 
 def next_poll_ms(record: Record[PaymentRecord], registrations: Sequence[Registration], now_ms: int) -> int:
     """Return the time of the next poll, which is no later than the registrations' first hold deadline."""
     age_ms = now_ms - record.document.created_ms
-    every_ms = next((ms for ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms), _INTERVALS_MS[-1])
+    interval_ms = next(
+        (ms for ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms), _INTERVALS_MS[-1]
+    )
     return min(
-        [now_ms + every_ms, *(held.hold_deadline_ms for held in registrations if held.hold_deadline_ms)]
+        [
+            now_ms + interval_ms,
+            *(
+                registration.hold_deadline_ms
+                for registration in registrations
+                if registration.hold_deadline_ms
+            ),
+        ]
     )

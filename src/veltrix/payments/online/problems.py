@@ -56,19 +56,22 @@ class UnsendableMoney:
     def preview(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> tuple[int, int]:
         """Return the amount that the organizer's decision would refund, and the part that cannot be sent.
 
-        A full refund includes what is already owed; a percentage is added to it.
+        `cancelled` assumes that the event is cancelled. A `percent` of 0 means a full refund, whose amounts
+        include what is already owed. For a percentage, they cover only what it adds.
         """
         payments = self.by_registration.get(registration.id)
         if not payments:
             return 0, 0
         event = replace(payments[0].event, status=EventStatus.CANCELLED) if cancelled else payments[0].event
-        after = if_decided(event, registration, percent=percent)
-        before_minor, after_minor = (statement_of(event, side).owed_minor for side in (registration, after))
+        after_decision = if_decided(event, registration, percent=percent)
+        before_minor, after_minor = (
+            statement_of(event, state).owed_minor for state in (registration, after_decision)
+        )
         if after_minor <= before_minor:
             return 0, 0
         unsent_minor = 0
         for stuck in payments:
-            owed_minor = holding_of(event, after, stuck.record.id).line.owed_minor
+            owed_minor = holding_of(event, after_decision, stuck.record.id).line.owed_minor
             if percent:
                 owed_minor -= holding_of(event, registration, stuck.record.id).line.owed_minor
             failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
@@ -143,12 +146,12 @@ class PaymentProblemIndex:
         self.waiting = WaitingRefundIndex(ports, signer)
 
     async def indexed(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
-        """The payments that may have a problem, even a dismissed one, the newest first."""
+        """Return the payments that may have a problem, even a dismissed one, newest first."""
         items = self._index.scan(organizer, event=event)
         return [record async for item in items if (record := await self._payments.get(organizer, item.id))]
 
     async def of(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
-        """The payments of an event that the organizer has not dealt with, the newest first."""
+        """Return the event's payments with problems that the organizer has not dealt with, newest first."""
         return [record for record in await self.indexed(organizer, event) if await self.open_problems(record)]
 
     async def open_problems(self, record: Record[PaymentRecord]) -> list[str]:
@@ -230,7 +233,7 @@ class PaymentProblemIndex:
         draft = Record(deepcopy(record.value), record.document)
         failures = await self._failures.of(draft)
         problems, settled = _open_problems(draft.value, failures), set[str]()
-        is_owed = any(failure.owed_minor for failure in failures)  # if so, only that money was repaid
+        is_owed = any(failure.owed_minor for failure in failures)  # if so, `returned` covers only these
         for failure in failures:
             is_returned = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
             if is_returned and not await self._record_return(draft, failure):
@@ -264,15 +267,15 @@ class PaymentProblemIndex:
             command = RecordRefund(
                 registration.id, registration.person, amount_minor, MoneySource.BY_HAND, draft.id, (draft.id,)
             )
-            name = f"{refund.id}/by-hand"
-            decided = await self._submit(draft, command, name)
+            command_key = f"{refund.id}/by-hand"
+            decided = await self._submit(draft, command, command_key)
             if decided is not None and decided.replayed and decided.decision.outcome is not Outcome.ACCEPTED:
                 # An earlier refusal was replayed, so retry under a new command id.
-                decided = await self._submit(draft, command, f"{name}/{registration.version}")
+                decided = await self._submit(draft, command, f"{command_key}/{registration.version}")
             if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
                 return False
-            after = draft.value.note_decision(decided) or registration
-            failure.holding = holding_of(failure.holding.event, after, draft.id)
+            updated = draft.value.note_decision(decided) or registration
+            failure.holding = holding_of(failure.holding.event, updated, draft.id)
         returned = replace_fields(refund, amount_minor=amount_minor, seen=True)
         await self._refunds.notify_payer(draft, returned, failure.holding)
         return True
@@ -285,7 +288,7 @@ def _has_problem(value: PaymentRecord) -> bool:
 def _waiting_sum(value: PaymentRecord) -> WaitingSum:
     if value.is_overdrawn:
         return WaitingSum(value.provider, value.currency, disputed_minor=value.waiting_minor)
-    return WaitingSum(value.provider, value.currency, value.waiting_minor, 1)
+    return WaitingSum(value.provider, value.currency, value.waiting_minor, payments=1)
 
 
 def _open_problems(value: PaymentRecord, failures: Sequence[FailedRefund]) -> list[str]:

@@ -65,26 +65,26 @@ def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> Unpayable
         minimum_minor = _MINIMUM_MINOR.get(provider, {}).get(currency, 1)
         if price_minor < minimum_minor:
             return UnpayablePrice("least", price_minor, currency, minimum_minor)
-        coin = coin_minor(currency)
-        if price_minor % coin:
-            return UnpayablePrice("coin", price_minor, currency, coin)
+        smallest_coin_minor = coin_minor(currency)
+        if price_minor % smallest_coin_minor:
+            return UnpayablePrice("coin", price_minor, currency, smallest_coin_minor)
     return None
 
 
 def trial_price_minor(currency: str) -> int:
-    """A round price that is above the providers' minimum, also in a currency with small units."""
+    """Return a round price for an account check's test payments, well above the providers' minimum."""
     if minimum_minor := _MINIMUM_MINOR[_STRIPE].get(currency):
         return 20 * minimum_minor
-    return (500 if currency in _SUPPORTED_CURRENCIES["mollie"] else 50_000) * int(
-        10 ** MINOR_DIGITS[currency]
-    )
+    # Without a known minimum, allow for a currency whose unit is worth very little.
+    major_units = 500 if currency in _SUPPORTED_CURRENCIES["mollie"] else 50_000
+    return major_units * int(10 ** MINOR_DIGITS[currency])
 
 
 def describe_refusal(provider: str, refusal: UnpayablePrice, fmt: Formatter) -> str:
-    words = texts(fmt.language, "console")
-    text: str = words["refused_price"][refusal.why]
+    translations = texts(fmt.language, "console")
+    text: str = translations["refused_price"][refusal.why]
     return text.format(
-        provider=words["payment_account"]["providers"][provider],
+        provider=translations["payment_account"]["providers"][provider],
         currency=refusal.currency,
         price=fmt.money(refusal.price_minor, refusal.currency),
         limit=fmt.money(refusal.limit_minor, refusal.currency),

@@ -53,12 +53,12 @@ class RecordedPaymentResult(NamedTuple):
         Returns False for a repeated command, whose result may be outdated.
         """
         # `own` is the fact that reports the command's direct result.
-        after = None if self.decided.own is None else self.decided.own.fact.registration
-        if after is None or after.account is UNSET or after.version <= self.registration.version:
+        updated = None if self.decided.own is None else self.decided.own.fact.registration
+        if updated is None or updated.account is UNSET or updated.version <= self.registration.version:
             return False
         return self.amount_minor == sum(
             funds.amount_minor
-            for funds in after.account.funds
+            for funds in updated.account.funds
             if funds.payment == payment_id and funds.pot is Pot.PRICE
         )
 
@@ -99,8 +99,9 @@ class Purchases:
         return await self.held(await self.dates.occurrences_of(registration)) or [registration]
 
     async def held(self, dates: Sequence[BookedOccurrence]) -> list[Registration]:
-        """The held registrations among these occurrences that can be paid online, also in place of a bank
-        transfer."""
+        """Return the held registrations among these occurrences that can be paid online, including those
+        that expect a bank transfer.
+        """
         return [
             booked.registration
             for booked in dates
@@ -112,8 +113,10 @@ class Purchases:
     async def unpaid(
         self, registration: Registration, dates: Sequence[BookedOccurrence]
     ) -> list[Registration]:
-        """The confirmed registrations among these occurrences that one payment covers: all with an amount
-        due, unless a checkout is open for only some of them."""
+        """Return the confirmed, unpaid registrations among these occurrences that one checkout can cover.
+
+        They must all have the same open checkout, or none.
+        """
         owed = [
             occurrence.registration
             for occurrence in dates
@@ -123,59 +126,60 @@ class Purchases:
             and occurrence.registration.seats[0].currency == registration.seats[0].currency
             and await self._online_sales.accepts_real_payments(occurrence.event)
         ]
-        first = next(
-            (unpaid for unpaid in owed if unpaid.id == registration.id), owed[0] if owed else registration
+        primary = next(
+            (candidate for candidate in owed if candidate.id == registration.id),
+            owed[0] if owed else registration,
         )
-        return [unpaid for unpaid in owed if _opened_id(unpaid) == _opened_id(first)]
+        return [candidate for candidate in owed if _opened_id(candidate) == _opened_id(primary)]
 
-    async def of(self, value: PaymentRecord) -> list[Registration]:
+    async def of(self, payment: PaymentRecord) -> list[Registration]:
         """Load the payer's registrations that a payment is for, starting with its main registration."""
-        return await self._load([*value.dates] or [value.registration])
+        return await self._load([*payment.dates] or [payment.registration])
 
     async def transferred_due(self, registration: Registration) -> dict[str, int]:
         """Return what the holder still owes for tickets that they transferred, by registration id."""
         return (await self.dates.order_occurrences(registration)).transferred_due()
 
-    async def transferred_of(self, value: PaymentRecord) -> list[Registration]:
-        """The registrations of other holders that a payment pays for."""
-        return await self._load([*value.transferred])
+    async def transferred_of(self, payment: PaymentRecord) -> list[Registration]:
+        """Load the registrations of transferred tickets that the payment also pays for."""
+        return await self._load([*payment.transferred])
 
     async def hold(
-        self, record: Record[PaymentRecord], bought: Sequence[Registration]
+        self, record: Record[PaymentRecord], registrations: Sequence[Registration]
     ) -> list[Registration] | None:
         """Hold all registrations for the payment, and return them.
 
         Returns an empty list if one cannot be held, and None if a command is not decided yet.
         """
         held: list[Registration] = []
-        for registration in bought:
+        for registration in registrations:
             opened = opened_of(registration)
-            after: Registration | None = registration
+            updated: Registration | None = registration
             if opened is None and record.value.dates:
-                after = await self._open(record, registration, "open")
+                updated = await self._open(record, registration, "open")
             elif opened is not None and opened.id == record.id and self._needs_time(record, registration):
-                minute = self._ports.clock.now_ms() // _EXTEND_INTERVAL_MS  # the provider may fail for long
-                after = await self._open(record, registration, f"{_EXTEND_COMMAND}/{minute}")
-            if after is None:
+                minute = self._ports.clock.now_ms() // _EXTEND_INTERVAL_MS  # one extension per minute
+                updated = await self._open(record, registration, f"{_EXTEND_COMMAND}/{minute}")
+            if updated is None:
                 return None
-            opened = opened_of(after)
+            opened = opened_of(updated)
             if opened is None or opened.id != record.id:
                 return []
-            held.append(after)
+            held.append(updated)
         return held
 
     async def record_paid(
-        self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
+        self, record: Record[PaymentRecord], registrations: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
-        recorded, dates = [], record.value.dates | record.value.transferred
-        for registration in (*bought, *await self.transferred_of(record.value)):
+        recorded, shares = [], record.value.dates | record.value.transferred
+        for registration in (*registrations, *await self.transferred_of(record.value)):
             is_announced = record.value.one_mail and registration.id not in record.value.transferred
-            amount_minor = dates.get(registration.id, 0)
+            amount_minor = shares.get(registration.id, 0)
             if registration.id == record.value.registration:
                 # The main registration gets whatever the other shares leave.
-                amount_minor = paid_minor - sum(dates.values()) + amount_minor
-            body = RecordPayment(
+                amount_minor = paid_minor - sum(shares.values()) + amount_minor
+            command = RecordPayment(
                 registration.id,
                 registration.person,
                 amount_minor,
@@ -183,17 +187,19 @@ class Purchases:
                 MoneySource.PROVIDER,
                 question=record.id,
                 practice=record.value.in_test_mode,
-                moved=is_announced or UNSET,
+                moved=is_announced or UNSET,  # suppresses the registration's own mail
                 payer=record.value.orders.get(registration.id, UNSET),
             )
-            if record.value.is_test and await self.can_decide(registration.event, replace(body, test=True)):
-                body = replace(body, test=True)
-            decided = await self.submit(record, body, _command_name("paid", record, registration.id))
+            if record.value.is_test and await self.can_decide(
+                registration.event, replace(command, test=True)
+            ):
+                command = replace(command, test=True)
+            decided = await self.submit(record, command, _command_name("paid", record, registration.id))
             if decided is None:
                 return None
             recorded.append(RecordedPaymentResult(registration, amount_minor, decided))
-        if dates:
-            await self.dates.settle_after_payment(bought[0], [share.decided for share in recorded])
+        if shares:
+            await self.dates.settle_after_payment(registrations[0], [share.decided for share in recorded])
         if record.value.one_mail:
             await self._send_paid_mail(record, recorded)
         return recorded
@@ -201,45 +207,50 @@ class Purchases:
     async def record_closed(self, record: Record[PaymentRecord]) -> bool:
         """Record that the checkout is closed. False if that is not decided yet."""
         for registration in [*record.value.dates] or [record.value.registration]:
-            body = ClosePayment(registration, record.id)
-            if await self.submit(record, body, _command_name("closed", record, registration)) is None:
+            command = ClosePayment(registration, record.id)
+            if await self.submit(record, command, _command_name("closed", record, registration)) is None:
                 return False
         return True
 
     async def close_lost(self, registration: Registration, payment_id: str) -> None:
         """Record that a checkout without a record is closed."""
         cached_event = await self._event_cache.latest(registration.event)
-        body = ClosePayment(registration.id, payment_id)
+        command = ClosePayment(registration.id, payment_id)
         await self._commands.submit_named(
-            cached_event, body, COMMAND_TOPIC, f"{payment_id}/lost/{registration.id}"
+            cached_event, command, COMMAND_TOPIC, f"{payment_id}/lost/{registration.id}"
         )
 
     async def can_decide(self, event: str, command: Command) -> bool:
+        """Whether the event's version of the business rules supports the command."""
         return await self._commands.can_decide(await self._event_cache.find(event), command)
 
-    async def submit(self, record: Record[PaymentRecord], body: Command, name: str) -> DecidedCommand | None:
-        """Submit a command that follows from a payment; `name` is part of its id. None if it is not decided
-        yet: then repeat it later."""
-        event, registration_id = record.document.event, getattr(body, "registration")  # noqa: B009 - all of them have it
+    async def submit(
+        self, record: Record[PaymentRecord], command: Command, name: str
+    ) -> DecidedCommand | None:
+        """Submit a command for a payment. `name` becomes part of the command's id.
+
+        Returns None while the decision is pending, in which case the caller retries later.
+        """
+        event, registration_id = record.document.event, getattr(command, "registration")  # noqa: B009 - every payment command has it
         if registration_id != record.value.registration:  # it may belong to another occurrence
             (registration,) = await self._load([registration_id])
             event = registration.event
         cached_event = await self._event_cache.latest(event)
-        return await self._commands.submit_named(cached_event, body, COMMAND_TOPIC, f"{record.id}/{name}")
+        return await self._commands.submit_named(cached_event, command, COMMAND_TOPIC, f"{record.id}/{name}")
 
     async def _open(
         self, record: Record[PaymentRecord], registration: Registration, name: str
     ) -> Registration | None:
         """Hold a registration for the payment. Returns its new state, or None if that is not decided."""
         booking = registration.booking if is_incomplete(registration) else UNSET
-        longer = True if name.startswith(_EXTEND_COMMAND) else UNSET
-        body = OpenPayment(registration.id, record.id, record.value.in_test_mode, booking, longer)
-        decided = await self.submit(record, body, _command_name(name, record, registration.id))
+        is_extension = True if name.startswith(_EXTEND_COMMAND) else UNSET
+        command = OpenPayment(registration.id, record.id, record.value.in_test_mode, booking, is_extension)
+        decided = await self.submit(record, command, _command_name(name, record, registration.id))
         if decided is None:
             return None
         if decided.decision.outcome is not Outcome.ACCEPTED:
             return (
-                None if longer else registration
+                None if is_extension else registration
             )  # a refused extension means that another worker has closed the checkout
         return record.value.note_decision(decided) or registration
 
@@ -275,7 +286,11 @@ class Purchases:
 
     async def _load(self, ids: list[str]) -> list[Registration]:
         queries = self._ports.queries
-        return [registration for identity in ids if (registration := await queries.registration(identity))]
+        return [
+            registration
+            for registration_id in ids
+            if (registration := await queries.registration(registration_id))
+        ]
 
 
 def opened_of(registration: Registration) -> OpenedPayment | None:
@@ -285,7 +300,11 @@ def opened_of(registration: Registration) -> OpenedPayment | None:
 
 
 def closing_periods(numbered: NumberedFact) -> int:
-    """Return how many whole `PAYMENT_CLOSING_S` periods this fact's hold has waited for its checkout."""
+    """Return for how many `PAYMENT_CLOSING_S` periods a hold has been extended because its checkout is not
+    closed yet.
+
+    The result is 0 for any other kind of fact.
+    """
     registration = numbered.fact.registration
     if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
         return 0

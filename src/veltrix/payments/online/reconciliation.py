@@ -1,4 +1,7 @@
-"""Reconciles the stored online payments with the provider's list, and reports every difference."""
+"""Reconciles the stored online payments with the provider's list, and reports every difference.
+
+In the API's names, "here" and "ours" refer to Veltrix, and "there" and "theirs" to the provider.
+"""
 
 from __future__ import annotations
 
@@ -104,12 +107,15 @@ class Reconciliation:
     async def differences(
         self, scope: ComparedScope, account: StoredProviderAccount, language: str
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
-        """Pages of differences, each with the number of payments compared. Raises `Problem`."""
-        words = texts(language, "console")["payment_differences"]
-        for compared in (account, *await self._former_accounts(scope, account)):
-            async for differences, count in self._compare(scope, compared, account):
+        """Yield pages of differences, each with the number of payments compared. Raises `Problem`."""
+        translations = texts(language, "console")["payment_differences"]
+        for compared_account in (account, *await self._former_accounts(scope, account)):
+            async for differences, count in self._compare(scope, compared_account, account):
                 for item in differences:
-                    item.said, item.remedy = words[item.difference], words[f"{item.difference}_remedy"]
+                    item.said, item.remedy = (
+                        translations[item.difference],
+                        translations[f"{item.difference}_remedy"],
+                    )
                 yield differences, count
 
     async def _former_accounts(
@@ -138,39 +144,39 @@ class Reconciliation:
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
         """Compare the provider's payments, then report stored ones that it lacks. Only ids stay in memory."""
         organizer, event, since_ms, until_ms = scope
-        provider, seen, after = self._providers[account.provider], set[str](), ""
+        provider, seen_ids, cursor = self._providers[account.provider], set[str](), ""
         while True:
-            page = await call_provider(provider.payments(account.credentials, since_ms, until_ms, after))
+            page = await call_provider(provider.payments(account.credentials, since_ms, until_ms, cursor))
             differences, count = list[DifferenceOut](), 0
-            for listed in page.items:
-                if not listed.payment.startswith(PAYMENT):
-                    continue  # of the organizer's other shops
-                record = await find_payment_record(self._records, organizer, listed)
+            for provider_payment in page.items:
+                if not provider_payment.payment.startswith(PAYMENT):
+                    continue  # another shop uses the same provider account
+                record = await find_payment_record(self._records, organizer, provider_payment)
                 if record is None or not event or record.document.event == event:
-                    is_settled = record is None and await self._is_settled(organizer, listed)
-                    differences += [] if is_settled else _differences(record, listed)
+                    is_settled = record is None and await self._is_settled(organizer, provider_payment)
+                    differences += [] if is_settled else _differences(record, provider_payment)
                     count += 1
-                seen.add(listed.id)
+                seen_ids.add(provider_payment.id)
             yield differences, count
             if not page.after:
                 break
-            after = page.after
+            cursor = page.after
         async for records in paid_records(self._records, organizer, event):
             # Skip the newest payments, which the provider may list only after the period's end.
-            lost = [
-                _difference(Difference.UNKNOWN_THERE, record, None, record.value.amount_minor, 0)
+            missing_at_provider = [
+                _difference(Difference.UNKNOWN_THERE, record, None, record.value.amount_minor, theirs_minor=0)
                 for record in records
                 if since_ms <= record.document.created_ms < until_ms - limits.COMPARED_LATER_MS
-                and record.value.provider_id not in seen
+                and record.value.provider_id not in seen_ids
                 and current.resolve(record.value.account_id).id == account.id
                 and (account.test or not record.value.is_test)
             ]
-            yield lost, len(lost)
+            yield missing_at_provider, len(missing_at_provider)
             if records and records[-1].document.created_ms < since_ms:
                 return
 
-    async def _is_settled(self, organizer: str, listed: KnownPayment) -> bool:
-        item = await self._unaccounted.get(organizer, derived_id(listed.id))
+    async def _is_settled(self, organizer: str, provider_payment: KnownPayment) -> bool:
+        item = await self._unaccounted.get(organizer, derived_id(provider_payment.id))
         return item is not None and not await self._unaccounted.is_unsettled(item.value)
 
 
@@ -223,54 +229,96 @@ class ReconciliationOperations:
         return StreamingResponse(lines, _LINES.encode())
 
 
-def _differences(record: Record[PaymentRecord] | None, listed: KnownPayment) -> list[DifferenceOut]:
-    """How a payment that the provider knows differs from ours."""
+def _differences(record: Record[PaymentRecord] | None, provider_payment: KnownPayment) -> list[DifferenceOut]:
+    """Return the differences between the provider's payment and our record of it."""
     if record is None:
-        return [_difference(Difference.UNKNOWN_HERE, None, listed, 0, listed.paid_minor)]
+        return [
+            _difference(
+                Difference.UNKNOWN_HERE,
+                None,
+                provider_payment,
+                ours_minor=0,
+                theirs_minor=provider_payment.paid_minor,
+            )
+        ]
     value = record.value
     if value.stage is not Stage.PAID:
-        return [_difference(Difference.NOT_PAID_HERE, record, listed, 0, listed.paid_minor)]
-    if (value.amount_minor, value.currency) != (listed.paid_minor, listed.currency):
-        amounts = value.amount_minor, listed.paid_minor
-        return [_difference(Difference.OTHER_AMOUNT, record, listed, *amounts)]
+        return [
+            _difference(
+                Difference.NOT_PAID_HERE,
+                record,
+                provider_payment,
+                ours_minor=0,
+                theirs_minor=provider_payment.paid_minor,
+            )
+        ]
+    if (value.amount_minor, value.currency) != (provider_payment.paid_minor, provider_payment.currency):
+        amounts = value.amount_minor, provider_payment.paid_minor
+        return [_difference(Difference.OTHER_AMOUNT, record, provider_payment, *amounts)]
     ours_minor = value.accepted_minor
     requested_minor = sum(
         refund.amount_minor for refund in value.refunds if refund.state is RefundState.REQUESTED
     )
-    if listed.refunded_minor is None or ours_minor <= listed.refunded_minor <= ours_minor + requested_minor:
+    if (
+        provider_payment.refunded_minor is None
+        or ours_minor <= provider_payment.refunded_minor <= ours_minor + requested_minor
+    ):
         return []
-    missing_here = listed.refunded_minor > ours_minor
+    missing_here = provider_payment.refunded_minor > ours_minor
     kind = Difference.REFUND_MISSING_HERE if missing_here else Difference.REFUND_MISSING_THERE
-    return [_difference(kind, record, listed, ours_minor, listed.refunded_minor)]
+    return [_difference(kind, record, provider_payment, ours_minor, provider_payment.refunded_minor)]
 
 
 def _difference(
     kind: Difference,
     record: Record[PaymentRecord] | None,
-    listed: KnownPayment | None,
+    provider_payment: KnownPayment | None,
     ours_minor: int,
     theirs_minor: int,
 ) -> DifferenceOut:
     """Build a difference. Its translated description and remedy are added later."""
     value = None if record is None else record.value
-    payment = record.id if record is not None else listed.payment if listed is not None else ""
-    provider_id = listed.id if listed is not None else value.provider_id if value is not None else ""
-    currency = listed.currency if listed is not None else value.currency if value is not None else ""
+    payment = (
+        record.id if record is not None else provider_payment.payment if provider_payment is not None else ""
+    )
+    provider_id = (
+        provider_payment.id
+        if provider_payment is not None
+        else value.provider_id
+        if value is not None
+        else ""
+    )
+    currency = (
+        provider_payment.currency
+        if provider_payment is not None
+        else value.currency
+        if value is not None
+        else ""
+    )
     event = None if record is None else record.document.event
     registration = None if value is None else value.registration
     return DifferenceOut(
-        kind, payment, provider_id, event, registration, ours_minor, theirs_minor, currency, "", ""
+        kind,
+        payment,
+        provider_id,
+        event,
+        registration,
+        ours_minor,
+        theirs_minor,
+        currency,
+        said="",
+        remedy="",
     )
 
 
 def _time(query: dict[str, str], name: str, default_ms: int) -> int:
-    """A time in the query, ms since the epoch. Raises `Problem`."""
+    """Parse a query parameter as milliseconds since the epoch. Raises `Problem`."""
     if name not in query:
         return default_ms
     try:
-        at = datetime.fromisoformat(query[name])
+        parsed = datetime.fromisoformat(query[name])
     except ValueError:
-        at = None
-    if at is None or at.tzinfo is None:
+        parsed = None
+    if parsed is None or parsed.tzinfo is None:
         raise invalid_query(name, "wrong_value", expected="2031-01-31T00:00:00Z")
-    return round(at.timestamp() * 1000)
+    return round(parsed.timestamp() * 1000)

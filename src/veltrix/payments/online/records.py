@@ -83,11 +83,11 @@ class OnlineRefund(msgspec.Struct):
     - `key`: the idempotency key of the organizer's request.
     - `accept_less`: the price of tickets that stay valid is lowered by the amount.
     - `seen`: the refund failed, and the failure is resolved.
-    - `nothing_owed`: the organizer's refund failed but left no debt, e.g. it pays the tickets again.
+    - `nothing_owed`: the organizer's refund failed but left no debt: the money pays for tickets again, say.
     - `is_unbooked`: it was found at the provider, and is not in the account yet.
     - `not_before_ms`: the earliest time at which the provider accepts it.
     - `awaits_balance`: the provider lacks the funds to send it; the account has it as being sent.
-    - `is_unannounced`: it failed without a fact, and its webhook is not queued yet.
+    - `is_unannounced`: it failed without changing a registration, and our webhook is not queued yet.
     - `lacked_balance`: it failed while awaiting balance, or was refused for lack of balance.
     - `is_external`: it was made in the provider's dashboard.
     - `seat`: the ticket number, as in `BeginRefund`.
@@ -127,7 +127,7 @@ class OnlineRefund(msgspec.Struct):
 
     @property
     def is_unsettled(self) -> bool:
-        """Whether it failed and was not settled at the last check. `FailedRefunds` has the present state."""
+        """Whether the refund failed and was unresolved at the last check; `FailedRefunds` is up to date."""
         return self.state is RefundState.FAILED and not self.seen
 
 
@@ -146,7 +146,7 @@ class PaymentRecord(msgspec.Struct):
 
     What it pays for:
     - `dates`: each registration's share, if there are several occurrences.
-    - `one_mail`: they were already confirmed, and a single mail reports the payment.
+    - `one_mail`: these registrations were already confirmed, and a single mail reports the payment.
     - `payer`, `person`, `orders`: the payer's data, address hash, and order in each registration.
     - `transferred`: the shares of other holders' registrations on the payer's invoice. These get no checkout,
       so that their holders can pay too.
@@ -155,7 +155,7 @@ class PaymentRecord(msgspec.Struct):
     - `fee_minor`, `withdrawn_minor`: the provider's fee if known, and the amount charged back.
     - `looked_ms`: the time of the last poll, or 0 after a webhook.
     - `versions`: the latest version at which each registration's money changed; older reads are stale.
-    - `told`: the registrations whose refunds a mail about several occurrences announces.
+    - `told`: the registrations that need no refund mail, because one mail covers their whole booking.
     - `dismissed`: the problems that the organizer has dismissed.
     - `listed`: the payment is in the index of problems.
     - `refunds_unread`: the provider may have refunds that are not booked here.
@@ -163,7 +163,8 @@ class PaymentRecord(msgspec.Struct):
     - `dispute_changes`: the number of our webhooks about the dispute.
     - `had_webhook`: a provider's webhook about this payment was accepted.
     - `respond_by_ms`: the deadline of an unanswered dispute.
-    - `is_old_dispute`: it predates disputes in accounts, so a manual refund may represent its loss.
+    - `is_old_dispute`: the dispute began before chargebacks could be recorded, so the organizer may have
+      entered it as a manual refund.
     - `has_unpaid_tickets`: a lost dispute left valid tickets, or past days of a cancelled course, unpaid.
     """
 
@@ -239,7 +240,7 @@ class PaymentRecord(msgspec.Struct):
     def set_mode(self, *, is_test: bool | None) -> None:
         """Store whether the payment was a test, unless its mode is already stored or `is_test` is None."""
         if is_test is not None and not self.account:
-            self.account, self.needs_reversal = self.provider + TEST_SUFFIX * is_test, is_test
+            self.account, self.needs_reversal = self.provider + (TEST_SUFFIX if is_test else ""), is_test
 
     @property
     def in_test_mode(self) -> bool | UnsetType:
@@ -248,7 +249,9 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def has_unread_webhook(self) -> bool:
-        """Whether the provider has news of an open checkout, which mostly means that it was paid."""
+        """Whether a webhook about the open checkout arrived since the last poll, usually because it was
+        paid.
+        """
         return self.stage is Stage.OPEN and self.had_webhook and not self.looked_ms
 
     @property
@@ -269,10 +272,10 @@ class PaymentRecord(msgspec.Struct):
 
     def note_decision(self, command: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""
-        after = None if command.own is None else command.own.fact.registration
-        if after is not None:
-            self.note_version(after.id, after.version)
-        return after
+        updated = None if command.own is None else command.own.fact.registration
+        if updated is not None:
+            self.note_version(updated.id, updated.version)
+        return updated
 
     def note_version(self, registration: str, version: int) -> None:
         """Remember that a registration's money changed with this version."""
@@ -309,7 +312,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def dispute_problems(self) -> list[str]:
-        """What a dispute needs from the organizer, unless that was dismissed."""
+        """The dispute's problems (`DISPUTE`, `LOST_DISPUTE`) that the organizer has not dismissed."""
         is_unanswered = self.has_open_dispute and self.dispute_status is not DisputeStatus.UNDER_REVIEW
         causes = {DISPUTE: is_unanswered, LOST_DISPUTE: self.has_unpaid_tickets}
         return [name for name, applies in causes.items() if applies and name not in self.dismissed]
@@ -365,17 +368,17 @@ class PaymentRecord(msgspec.Struct):
         self.refunds_unread = self.refunds_unread or status.refunded_minor != self.accepted_minor
 
     def _update_dispute(self, payment: ProviderPayment) -> None:
-        before, status = self.reported_status, payment.dispute_status
-        self.is_old_dispute |= self.disputed and before is None
+        previous_status, status = self.reported_status, payment.dispute_status
+        self.is_old_dispute |= self.disputed and previous_status is None
         self.disputed = payment.disputed
         if status is DisputeStatus.UNKNOWN:
-            self.reported_status = before or status
+            self.reported_status = previous_status or status
             return
         if status is None and self.withdrawn_minor and not payment.withdrawn_minor:
             status = DisputeStatus.WON
-        if before and before is not status and status is DisputeStatus.NEEDS_RESPONSE:
+        if previous_status and previous_status is not status and status is DisputeStatus.NEEDS_RESPONSE:
             self.dismissed = [name for name in self.dismissed if name != DISPUTE]
-        self.reported_status = status or before
+        self.reported_status = status or previous_status
         self.withdrawn_minor, self.respond_by_ms = payment.withdrawn_minor, payment.respond_by_ms
 
     @property

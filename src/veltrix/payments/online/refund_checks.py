@@ -36,7 +36,7 @@ class RefundChecks:
     async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
         """Schedule a check of the registration's online payments in a minute.
 
-        `told` means that another mail announces the refund.
+        `told` means that the buyer gets one mail about the whole booking, so the refund needs no mail.
         """
         account, due_ms = registration.account, self._clock.now_ms() + _CHECK_AFTER_MS
         if account is UNSET:
@@ -54,12 +54,12 @@ class RefundChecks:
                     next_ms = record.document.due_ms if is_due else due_ms
                     if await self._records.change(record, record.value, due_ms=next_ms) is not None:
                         break
-        except PortError as error:  # the fact, or else a later poll, finds it too
+        except PortError as error:  # the fact or a later poll still triggers the refund
             _log.warning("refund_not_expected", registration=registration.id, error=str(error))
 
 
 def payments_to_check(registration: Registration) -> Set[str]:
-    """The ids of the online payments of which money is owed, was charged back, or failed to be refunded.
+    """Return the ids of the online payments with money that is owed, charged back, or in a failed refund.
 
     Every process calls this for every fact, so it avoids the cost of building a `Statement`.
     """

@@ -76,24 +76,24 @@ class RefundTakeover:
         Returns False if nothing is missing. Otherwise the caller stores the record, and calls again with
         reloaded holdings.
         """
-        value, unknown = draft.value, list[ProviderRefund]()
-        known_ids, count = {refund.provider_id for refund in value.refunds}, len(value.refunds)
+        payment, unknown = draft.value, list[ProviderRefund]()
+        known_ids, initial_count = {refund.provider_id for refund in payment.refunds}, len(payment.refunds)
         for remote in provider_refunds:
             if remote.id in known_ids:
                 continue
-            is_new = all(refund.id != remote.order for refund in value.refunds)
+            is_new = all(refund.id != remote.order for refund in payment.refunds)
             # If only the record was lost, the log knows the refund. The next poll records its state.
             sent = replace(remote, state=RefundState.ON_ITS_WAY)
             if is_new and (holding := await self._begun_in(draft, holdings, remote.order)):
                 self._add(draft, remote.order, sent, holding)
-            elif parts := _forgotten_parts(value, holdings, remote.order):
+            elif parts := _forgotten_parts(payment, holdings, remote.order):
                 for part, holding in parts:
                     self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), holding)
             elif remote.state is not RefundState.FAILED:
                 unknown.append(remote)
-        if len(value.refunds) > count or not unknown:
-            return len(value.refunds) > count
-        if requested := [refund for refund in value.refunds if refund.state is RefundState.REQUESTED]:
+        if len(payment.refunds) > initial_count or not unknown:
+            return len(payment.refunds) > initial_count
+        if requested := [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]:
             for refund in requested:
                 await self._withdraw(draft, holdings, refund)
         else:
@@ -101,7 +101,7 @@ class RefundTakeover:
         return True
 
     async def book(self, draft: Draft, holdings: Holdings) -> bool:
-        """Enter the unbooked refunds into their accounts. False if a command is undecided."""
+        """Record the unbooked refunds in their registrations. Returns False while a command is pending."""
         for refund in draft.value.refunds:
             if refund.is_unbooked:
                 if not await self._book(draft, refund, holdings[refund.registration]):
@@ -113,7 +113,7 @@ class RefundTakeover:
     async def lacks_failure(self, draft: Draft, holdings: Holdings) -> bool:
         """Whether the log shows that a refund failed although the record still lists it as accepted.
 
-        Under rules version 10, the money is then simply owed again, and would be sent a second time.
+        Under release 0.7.0's rules, the money is then simply owed again, and would be sent a second time.
         """
         for refund in draft.value.refunds:
             if refund.state in ACCEPTED:
@@ -125,12 +125,14 @@ class RefundTakeover:
     async def _begun_in(self, draft: Draft, holdings: Holdings, refund_id: str) -> Holding | None:
         """Return the holding in which the log has reserved money for this refund id, if any."""
         for event in {holding.event.id: holding.event for holding in holdings.values() if refund_id}.values():
-            # The result is a pair: the decision on `BeginRefund`, and its fact.
-            begun = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
-            if begun is None or begun[1] is None or (registration := begun[1].fact.registration) is None:
+            result = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
+            if result is None:
+                continue
+            decision, numbered_fact = result
+            if numbered_fact is None or (registration := numbered_fact.fact.registration) is None:
                 continue
             cancelled = payment_command_id(event, draft.id, f"{refund_id}/{RefundStatus.CANCELLED}")
-            if begun[0].outcome is Outcome.ACCEPTED and await self._queries.decision(cancelled) is None:
+            if decision.outcome is Outcome.ACCEPTED and await self._queries.decision(cancelled) is None:
                 return holdings.get(registration.id)
         return None
 
@@ -147,58 +149,64 @@ class RefundTakeover:
             if (decided := await self._submit(draft, cancel, f"{refund.id}/{cancel.status}")) is None:
                 return
             draft.value.note_decision(decided)
-        is_decided = refund.reason is RefundReason.DECIDED
-        if refund.recorded and not is_decided:
+        is_by_organizer = refund.reason is RefundReason.DECIDED
+        if refund.recorded and not is_by_organizer:
             draft.value.refunds.remove(refund)
         else:
-            refund.state, refund.nothing_owed = RefundState.FAILED, is_decided
-            refund.is_unannounced = is_decided
+            refund.state, refund.nothing_owed = RefundState.FAILED, is_by_organizer
+            refund.is_unannounced = is_by_organizer
             refund.detail = "the provider had already made another refund of this payment"
 
     def _plan(self, draft: Draft, holdings: Holdings, unknown: Sequence[ProviderRefund]) -> None:
         """Divide each refund among the registrations that have the payment's money."""
         # Refunds that the registrations have and the record lacks count as manually recorded.
-        by_hand_minor = _sent_minor(draft.id, holdings) - draft.value.refunded_minor
+        manual_minor = _sent_minor(draft.id, holdings) - draft.value.refunded_minor
         available = _available(holdings, min(remote.at_ms for remote in unknown) or self._clock.now_ms())
-        first = holdings[draft.value.registration]
+        main_holding = holdings[draft.value.registration]
         for remote in unknown:
-            name = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
-            if self._add_sending(draft, name, remote, holdings):
-                by_hand_minor -= remote.amount_minor
+            refund_id = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
+            if self._add_sending(draft, refund_id, remote, holdings):
+                manual_minor -= remote.amount_minor
                 continue
-            if remote.amount_minor <= by_hand_minor:  # the organizer has recorded it
-                by_hand_minor -= remote.amount_minor
-                self._add(draft, name, remote, first).recorded = False
+            if remote.amount_minor <= manual_minor:  # the organizer has recorded it
+                manual_minor -= remote.amount_minor
+                self._add(draft, refund_id, remote, main_holding).recorded = False
                 continue
             shares = Counter[str]()
-            for key, share_minor in list(in_turn(remote.amount_minor, available.items())):
-                available[key] -= share_minor
-                shares[key[0]] += share_minor
+            for (holding_id, rank), share_minor in list(in_turn(remote.amount_minor, available.items())):
+                available[holding_id, rank] -= share_minor
+                shares[holding_id] += share_minor
             for number, (registration_id, share_minor) in enumerate(shares.items(), 1):
                 share = replace(remote, amount_minor=share_minor)
-                self._add(draft, f"{name}-{number}", share, holdings[registration_id]).is_unbooked = True
+                self._add(draft, f"{refund_id}-{number}", share, holdings[registration_id]).is_unbooked = True
             if excess_minor := remote.amount_minor - shares.total():
-                excess = self._add(draft, name, replace(remote, amount_minor=excess_minor), first)
+                excess = self._add(draft, refund_id, replace(remote, amount_minor=excess_minor), main_holding)
                 excess.recorded, excess.is_unbooked = False, True
 
-    def _add_sending(self, draft: Draft, name: str, remote: ProviderRefund, holdings: Holdings) -> bool:
+    def _add_sending(self, draft: Draft, refund_id: str, remote: ProviderRefund, holdings: Holdings) -> bool:
         """Restore the shares of a refund that the registrations list as being sent, and return whether any
         exist.
 
         This happens if the record is older than the log and the refund waited for balance. The next poll
         records the shares' state.
         """
-        count = len(draft.value.refunds)
+        initial_count = len(draft.value.refunds)
         for holding in holdings.values():
             for booked in holding.refunds.values():
-                if booked.id.startswith(f"{name}-") and booked.status is RefundStatus.SENDING:
+                if booked.id.startswith(f"{refund_id}-") and booked.status is RefundStatus.SENDING:
                     self._add(draft, booked.id, replace(remote, amount_minor=booked.amount_minor), holding)
-        return len(draft.value.refunds) > count
+        return len(draft.value.refunds) > initial_count
 
-    def _add(self, draft: Draft, name: str, remote: ProviderRefund, holding: Holding) -> OnlineRefund:
+    def _add(self, draft: Draft, refund_id: str, remote: ProviderRefund, holding: Holding) -> OnlineRefund:
         registration, at_ms = holding.registration, remote.at_ms or self._clock.now_ms()
         refund = OnlineRefund(
-            name, remote.amount_minor, RefundReason.DECIDED, at_ms, registration.id, remote.state, remote.id
+            refund_id,
+            remote.amount_minor,
+            RefundReason.DECIDED,
+            at_ms,
+            registration.id,
+            remote.state,
+            remote.id,
         )
         refund.awaits_balance, refund.is_external = remote.awaits_balance, not remote.order
         draft.value.refunds.append(refund)
@@ -206,23 +214,23 @@ class RefundTakeover:
         return refund
 
     async def _book(self, draft: Draft, refund: OnlineRefund, holding: Holding) -> bool:
-        event, after = holding.event, holding.registration
+        event, registration = holding.event, holding.registration
         if refund.recorded:
             # `announced` suppresses the mail to the buyer.
-            begin = replace(begin_command(draft, refund, after), owed_only=False, announced=True)
+            begin = replace(begin_command(draft, refund, registration), owed_only=False, announced=True)
             if refund.is_external and await self._can_decide(event.id, replace(begin, external=True)):
                 begin = replace(begin, external=True)
             if (decided := await self._submit(draft, begin, refund.id)) is None:
                 return False
             refund.recorded = decided.decision.outcome is Outcome.ACCEPTED
-            after = draft.value.note_decision(decided) or after
-        is_sending = holding_of(event, after, draft.id).has_refund(refund.id, RefundStatus.SENDING)
+            registration = draft.value.note_decision(decided) or registration
+        is_sending = holding_of(event, registration, draft.id).has_refund(refund.id, RefundStatus.SENDING)
         if refund.recorded and is_sending and not refund.awaits_balance:
-            end = replace(end_command(draft, refund, after, RefundStatus.SENT), announced=True)
+            end = replace(end_command(draft, refund, registration, RefundStatus.SENT), announced=True)
             if (decided := await self._submit(draft, end, f"{refund.id}/{end.status}")) is None:
                 return False
-            after = draft.value.note_decision(decided) or after
-        if not refund.recorded or has_refunded_ticket(event, after):
+            registration = draft.value.note_decision(decided) or registration
+        if not refund.recorded or has_refunded_ticket(event, registration):
             await self._report(draft, refund, event.id)
         return True
 
@@ -262,17 +270,18 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
     """Return the available amounts by (registration id, rank), in the order in which they are used.
 
     The ranks are: owed or undecided money, what a cancellation at `at_ms` would refund, and the rest.
-    Otherwise one occurrence's fee could cover another's refund, which would then be sent again.
+    Without this order, a refund for one date could be booked against another date's cancellation fee. The
+    first date's refund would then still be owed, and be sent again.
     """
     available = {}
     for registration_id, holding in holdings.items():
         event, registration, line = holding.event, holding.registration, holding.line
         free_minor = refundable_minor = line.owed_minor + line.undecided_minor
         if not holding.is_gone:
-            after = if_cancelled(
+            cancelled = if_cancelled(
                 event, registration, {ticket.number for ticket in registration.active_tickets()}, at_ms
             )
-            refundable_minor = max(free_minor, holding_of(event, after, line.payment.id).line.owed_minor)
+            refundable_minor = max(free_minor, holding_of(event, cancelled, line.payment.id).line.owed_minor)
         available[registration_id, 0] = free_minor
         available[registration_id, 1] = refundable_minor - free_minor
         available[registration_id, 2] = holding.unsent_minor - refundable_minor
@@ -280,7 +289,7 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
 
 
 def _forgotten_parts(value: PaymentRecord, holdings: Holdings, order_id: str) -> list[tuple[Refund, Holding]]:
-    """The parts of a combined refund that the accounts have as sent, and the record lacks."""
+    """Return the parts of a combined refund that the registrations list as sent but the record lacks."""
     known_ids = {refund.id for refund in value.refunds}
     return [
         (part, holding)
@@ -293,7 +302,7 @@ def _forgotten_parts(value: PaymentRecord, holdings: Holdings, order_id: str) ->
 
 
 def _sent_minor(payment_id: str, holdings: Holdings) -> int:
-    """What the accounts have as refunded or being refunded of a payment, unless by bank transfer."""
+    """Return the payment's sent and pending refunds in the registrations, excluding bank transfers."""
     return sum(
         part.amount_minor
         for holding in holdings.values()

@@ -78,9 +78,9 @@ class OnlineRefundProcessor:
         reason: RefundReason,
         registration: Registration,
     ) -> OnlineRefund:
-        """Request a refund of money that this registration has. The caller stores `payment`.
+        """Request a refund of this registration's share of the payment. The caller stores `payment`.
 
-        Its id has the time, so that a restored backup does not repeat the id of a forgotten refund.
+        The refund's id includes the time, so that the id of a refund lost in a restore is not reused.
         """
         number, now_ms = len(payment.refunds) + 1, self._clock.now_ms()
         refund = OnlineRefund(
@@ -123,7 +123,7 @@ class OnlineRefundProcessor:
             if self._may_more_follow(draft.value, holdings, owed):
                 return await self._store(draft, limits.REFUND_GATHER_MS) or record, False
             if added := self._request_owed(draft, holdings, owed):
-                if (stored := await self._store(draft, 0)) is None:
+                if (stored := await self._store(draft, due_in_ms=0)) is None:
                     return record, False
                 record, draft = stored, Record(deepcopy(stored.value), stored.document)
                 is_complete = len(_requested(draft.value)) == added
@@ -248,7 +248,7 @@ class OnlineRefundProcessor:
         account: StoredProviderAccount,
         provider_refunds: Sequence[ProviderRefund],
     ) -> bool:
-        """Record the state of the listed refunds that the record has. False if a command is undecided."""
+        """Record the provider's state of each known refund. Returns False while a command is pending."""
         by_id = {remote.id: remote for remote in provider_refunds}
         by_order = {(remote.order, remote.amount_minor): remote for remote in provider_refunds}
         for refund in draft.value.refunds:
@@ -290,9 +290,7 @@ class OnlineRefundProcessor:
     def _may_more_follow(
         self, payment: PaymentRecord, holdings: Mapping[str, Holding], owed: Mapping[str, int]
     ) -> bool:
-        """Whether to wait for more refunds to combine, because a booking may be only partly cancelled so
-        far.
-        """
+        """Whether to wait for more refunds, because a booking's other dates may be about to be cancelled."""
         if not _may_combine(payment, holdings, owed):
             return False
         changed_ms = max(holding.registration.changed_ms for holding in holdings.values())
@@ -335,14 +333,14 @@ class OnlineRefundProcessor:
         The request is skipped if `result` is given. If a retry is needed, the parts stay in the state
         `REQUESTED`.
         """
-        begun: list[tuple[OnlineRefund, Holding]] = []
+        reserved: list[tuple[OnlineRefund, Holding]] = []
         for refund in parts:
             if holding := await self._reserve_amount(draft, refund, holdings[refund.registration]):
-                begun.append((refund, holding))
-            elif refund.state is RefundState.REQUESTED:  # undecided, so the sum is not known
+                reserved.append((refund, holding))
+            elif refund.state is RefundState.REQUESTED:  # the command is pending, so the sum is unknown
                 return
-        if begun and (result := result or await self._order(draft, parts, account)) is not None:
-            for refund, holding in begun:
+        if reserved and (result := result or await self._order(draft, parts, account)) is not None:
+            for refund, holding in reserved:
                 await self._record_result(draft, refund, holding, result)
 
     async def _reserve_amount(
@@ -388,11 +386,14 @@ class OnlineRefundProcessor:
     async def _begin(
         self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
     ) -> Holding | None:
-        """Reserve the refund's money, and return the new holding; None if undecided or refused."""
-        is_decided = refund.reason is RefundReason.DECIDED
+        """Reserve the refund's money.
+
+        Returns the new holding, or None if the command is pending or refused.
+        """
+        is_by_organizer = refund.reason is RefundReason.DECIDED
         command = replace(
             begin_command(draft, refund, holding.registration),
-            owed_only=not (is_decided or (refund.reason is RefundReason.TOO_LATE and holding.is_gone)),
+            owed_only=not (is_by_organizer or (refund.reason is RefundReason.TOO_LATE and holding.is_gone)),
             accept_less=refund.accept_less,
             seat=refund.seat,
             announced=_is_announced(draft.value, refund),
@@ -402,8 +403,8 @@ class OnlineRefundProcessor:
             return None
         if decided.decision.outcome is not Outcome.ACCEPTED:  # the money has moved meanwhile
             refund.state, refund.detail = RefundState.FAILED, decided.decision.detail
-            refund.nothing_owed, refund.seen = is_decided, not is_decided
-            refund.is_unannounced = is_decided
+            refund.nothing_owed, refund.seen = is_by_organizer, not is_by_organizer
+            refund.is_unannounced = is_by_organizer
             return None
         return _holding_after(draft, holding, decided)
 
@@ -466,7 +467,7 @@ def _may_combine(payment: PaymentRecord, holdings: Mapping[str, Holding], owed: 
 
 
 def _combine(parts: Sequence[OnlineRefund]) -> None:
-    """Make refunds that have not begun the parts of one refund at the provider."""
+    """Give the refunds ids with a common prefix, so that the provider receives them as one refund."""
     if len(parts) > 1:
         for number, part in enumerate(parts, 1):
             part.id = f"{parts[0].order_id}{PART}{number}"
@@ -485,9 +486,9 @@ def _holding_after(draft: Record[PaymentRecord], holding: Holding, decided: Deci
 
 
 def _is_announced(payment: PaymentRecord, refund: OnlineRefund) -> bool:
-    """Whether a mail about several occurrences has told the holder of this refund, and it was not delayed."""
-    is_told = refund.reason is RefundReason.GIVEN_BACK and refund.registration in payment.told
-    return is_told and not refund.awaits_balance
+    """Whether a mail about the whole booking has announced this refund, and the refund was not delayed."""
+    is_in_booking_mail = refund.reason is RefundReason.GIVEN_BACK and refund.registration in payment.told
+    return is_in_booking_mail and not refund.awaits_balance
 
 
 def _reason_for(registration: Registration) -> RefundReason:

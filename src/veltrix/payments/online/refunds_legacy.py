@@ -1,4 +1,4 @@
-"""Handles online refunds that failed under version 10 or earlier of the business rules.
+"""Handles online refunds that failed under the business rules of release 0.7.0 or older.
 
 Those rules did not mark a failure in the registration: the money just became refundable again, and only the
 payment's record shows the failure. Such a refund must not be sent again automatically. Once the event runs on
@@ -87,9 +87,10 @@ class LegacyFailures:
 
 
 def account_knows_failure(holding: Holding, refund: OnlineRefund) -> bool:
-    """Whether the account has the refund as failed.
+    """Whether the registration's account lists the refund as failed.
 
-    A failure that was submitted for rules 10 but decided by rules 11 has an id derived from its command.
+    If the failure was submitted before the upgrade from release 0.7.0 but decided after it, the refund's id
+    there is derived from the command id.
     """
     command = payment_command_id(holding.event, holding.line.payment.id, f"{refund.id}/failed")
     return any(holding.has_refund(name, RefundStatus.FAILED) for name in (refund.id, refund_id(command)))
@@ -117,12 +118,12 @@ def still_owed_minor(holding: Holding, failures: Sequence[OnlineRefund]) -> int:
 def too_late_minor(holding: Holding) -> int:
     """Return the amount to refund of a payment that just arrived for tickets that no longer exist.
 
-    Old rules do not mark that money as owed.
+    A registration without an account (from release 0.7.0 or older) does not mark that money as owed.
     """
     return holding.line.held_minor if holding.registration.account is UNSET else holding.line.automatic_minor
 
 
 def old_online_payments(registration: Registration) -> set[str]:
-    """The ids of the online payments whose money a registration without an account has."""
+    """Return the ids of the online payments of a registration that has no account yet."""
     money = () if registration.payment is UNSET else registration.payment.money or ()
     return {part.reference for part in money if part.source is MoneySource.PROVIDER}

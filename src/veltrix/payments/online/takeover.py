@@ -114,33 +114,39 @@ class PaymentTakeover:
 
         Returns the saved progress, or None when the comparison has ended.
         """
-        organizer, value = record.document.organizer, record.value
+        organizer, comparison = record.document.organizer, record.value
         account = await self._payments.accounts.of(organizer)
         if account is None or not account.accounts_at(account.resolve(record.id).provider):
             return await self._end(record)
         try:
-            after = await self._compare(organizer, account.resolve(record.id), value)
+            next_cursor = await self._compare(organizer, account.resolve(record.id), comparison)
         except (PortError, Problem) as error:
             if isinstance(error, Rejected) and account.resolve(record.id) is not account:
                 return await self._end(record)  # the organizer has left this provider, and closed the account
-            if str(error) != value.problem:
-                failed = replace(value, problem=str(error))
+            if str(error) != comparison.problem:
+                failed = replace(comparison, problem=str(error))
                 await self._store.comparisons.change(record, failed, due_ms=self._clock.now_ms())
             raise
         now_ms = due_ms = self._clock.now_ms()
-        value = replace(value, after=after, problem="")
-        if not after:
-            if now_ms > value.until_ms + _MAX_CHECKOUT_LIFETIME_MS:
+        comparison = replace(comparison, after=next_cursor, problem="")
+        if not next_cursor:
+            if now_ms > comparison.until_ms + _MAX_CHECKOUT_LIFETIME_MS:
                 return await self._end(record)
             # Checkouts that were open at the restore may still be paid, so repeat at growing intervals.
-            value.is_complete, value.since_ms = True, value.until_ms - _MAX_CHECKOUT_LIFETIME_MS
-            due_ms += max(limits.COMPARED_AGAIN_MIN_S * 1000, now_ms - value.until_ms)
-        return await self._store.comparisons.change(record, value, due_ms=due_ms) or record
+            comparison.is_complete, comparison.since_ms = (
+                True,
+                comparison.until_ms - _MAX_CHECKOUT_LIFETIME_MS,
+            )
+            due_ms += max(limits.COMPARED_AGAIN_MIN_S * 1000, now_ms - comparison.until_ms)
+        return await self._store.comparisons.change(record, comparison, due_ms=due_ms) or record
 
     async def adopt(
         self, organizer: str, account: StoredProviderAccount, provider_payment: KnownPayment, origin: Origin
     ) -> None:
-        """Record a payment with a registration. Raises `Problem` if that must be repeated."""
+        """Record a provider's payment for the registration in `origin`.
+
+        Raises `Problem` if a retry is needed.
+        """
         record = await find_payment_record(self._payments.records, organizer, provider_payment)
         if record is None:
             registration = await self._queries.registration(origin.registration)
@@ -161,18 +167,22 @@ class PaymentTakeover:
         await self._store.comparisons.remove(record.document.organizer, record.id)
         return None
 
-    async def _compare(self, organizer: str, account: StoredProviderAccount, value: Comparison) -> str:
+    async def _compare(self, organizer: str, account: StoredProviderAccount, comparison: Comparison) -> str:
         """Import what is missing from one page of payments, and return the next cursor ("" at the end)."""
         provider = self._payments.accounts.providers[account.provider]
         await self._payments.wait_for_throttle(organizer)
-        page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
+        page = await provider.payments(
+            account.credentials, comparison.since_ms, comparison.until_ms, comparison.after
+        )
         for provider_payment in page.items:
             if not provider_payment.payment.startswith(PAYMENT):
                 continue  # another shop uses the same provider account
             if (
                 record := await find_payment_record(self._payments.records, organizer, provider_payment)
             ) is None:
-                await self._take_over_unknown(organizer, account, provider_payment, is_late=value.is_complete)
+                await self._take_over_unknown(
+                    organizer, account, provider_payment, is_late=comparison.is_complete
+                )
             elif await self._differs(record, provider_payment):
                 await self._take_over(record)
             self.counts["payments"] += 1
@@ -194,15 +204,19 @@ class PaymentTakeover:
         return any(holding.line.owed_minor or holding.line.sending_minor for holding in holdings.values())
 
     async def _take_over(self, record: Record[PaymentRecord]) -> None:
-        after = (await self._payments.take_over(record)).value
-        if after.stage is not Stage.PAID or after.refunds_unread:
+        updated = (await self._payments.take_over(record)).value
+        if updated.stage is not Stage.PAID or updated.refunds_unread:
             raise Problem("unavailable").retry_after(1)
         self.counts["payments_taken_over"] += record.value.stage is not Stage.PAID
-        self.counts["refunds_taken_over"] += len(_refund_ids(after) - _refund_ids(record.value))
+        self.counts["refunds_taken_over"] += len(_refund_ids(updated) - _refund_ids(record.value))
 
     async def _take_over_unknown(
         self, organizer: str, account: StoredProviderAccount, provider_payment: KnownPayment, *, is_late: bool
     ) -> None:
+        """Import a payment that has no record if its registration expects it, or else list it as unaccounted.
+
+        `is_late` means that the payment was found after the first complete comparison.
+        """
         origin = _origin(self._signer, provider_payment.return_url)
         if (origin is None and provider_payment.return_url) or await self._store.get(
             organizer, derived_id(provider_payment.id)
@@ -235,11 +249,12 @@ class PaymentTakeover:
             item.state = UnaccountedState.REFUNDED
         _log.warning("payment_unaccounted", payment=provider_payment.payment)
         event = "" if registration is None else registration.event
-        if is_late and item.state is UnaccountedState.OPEN:  # first, because a stored item is not retried
-            # Pause sales, because the payer's seats may otherwise be sold again.
+        if is_late and item.state is UnaccountedState.OPEN:
+            # Pause sales, because the payer's seats may otherwise be sold again. Do it before storing the
+            # item, since a retry skips stored items.
             await self._pauses.pause_for(organizer, provider_payment, event)
-        is_incomplete_list = provider_payment.refunded_minor is None or provider_payment.disputed
-        await self._store.add(organizer, provider_payment.id, item, now_ms, event, is_due=is_incomplete_list)
+        needs_poll = provider_payment.refunded_minor is None or provider_payment.disputed
+        await self._store.add(organizer, provider_payment.id, item, now_ms, event, is_due=needs_poll)
 
     async def _occurrences(self, registration: Registration) -> list[BookedOccurrence]:
         """Return the occurrences of the registration's booking, its own first."""
@@ -258,12 +273,12 @@ class PaymentTakeover:
             or provider_payment.refunded_minor == provider_payment.paid_minor
         ):
             return False
-        claims = [_claim_minor(occurrence) for occurrence in occurrences]
+        amounts_due = [_claim_minor(occurrence) for occurrence in occurrences]
         transferred_minor = sum((await self._payments.purchases.transferred_due(registration)).values())
-        awaited = claims[0], sum(claims), sum(claims) + transferred_minor
+        expected_amounts = amounts_due[0], sum(amounts_due), sum(amounts_due) + transferred_minor
         return (
             provider_payment.currency == registration.seats[0].currency
-            and provider_payment.paid_minor in awaited
+            and provider_payment.paid_minor in expected_amounts
         )
 
     async def _new_record(
@@ -275,49 +290,50 @@ class PaymentTakeover:
         occurrences: Sequence[BookedOccurrence],
     ) -> Record[PaymentRecord]:
         """Store the payment as an open checkout. It keeps its id, unless another checkout uses that."""
-        own, records = occurrences[0].registration, self._payments.records
-        identity, earlier = provider_payment.payment, await records.get(organizer, provider_payment.payment)
-        is_recorded = any(_arrived_minor(identity, occurrence) for occurrence in occurrences)
-        if earlier is not None and (
-            earlier.value.registration != own.id
-            or earlier.value.stage is Stage.PAID
-            or (earlier.value.stage is Stage.OPEN and not is_recorded)
+        registration, records = occurrences[0].registration, self._payments.records
+        record_id, existing = provider_payment.payment, await records.get(organizer, provider_payment.payment)
+        is_recorded = any(_arrived_minor(record_id, occurrence) for occurrence in occurrences)
+        if existing is not None and (
+            existing.value.registration != registration.id
+            or existing.value.stage is Stage.PAID
+            or (existing.value.stage is Stage.OPEN and not is_recorded)
         ):
-            identity, earlier = derived_id(provider_payment.id), None
-        claims = [(occurrence.registration.id, _claim_minor(occurrence)) for occurrence in occurrences]
-        shares = _logged_shares(identity, occurrences)  # the backup may have the checkout of only some
-        unlogged = [claim for claim in claims if claim[0] not in shares]
+            record_id, existing = derived_id(provider_payment.id), None
+        amounts_due = [(occurrence.registration.id, _claim_minor(occurrence)) for occurrence in occurrences]
+        shares = _logged_shares(record_id, occurrences)  # the restored log may lack some shares
+        unlogged = [(booked_id, due) for booked_id, due in amounts_due if booked_id not in shares]
         shares |= dict(in_turn(max(0, provider_payment.paid_minor - sum(shares.values())), unlogged))
         language = origin.language or occurrences[0].event.spec.title.default
-        value = PaymentRecord(
-            own.id,
+        payment = PaymentRecord(
+            registration.id,
             account.provider,
             language,
-            0,
-            Stage.OPEN,
-            provider_payment.paid_minor,
-            provider_payment.currency,
+            closes_ms=0,
+            stage=Stage.OPEN,
+            amount_minor=provider_payment.paid_minor,
+            currency=provider_payment.currency,
         )
-        value.account = account.id
-        value.provider_id, value.at_door, value.on_page = (
-            provider_payment.id,
-            origin.at_door,
-            bool(origin.language),
-        )
-        if own.holder == origin.holder:
-            value.payer, value.person = own.box, own.person
-        if own.booking is not UNSET and (shares.keys() - {own.id} or is_incomplete(own)):
-            value.dates = {own.id: 0} | shares
-        paid_for = [booked for booked, _ in occurrences if booked.id == own.id or booked.id in value.dates]
-        value.orders = {booked.id: order_of(booked) for booked in paid_for}
+        payment.account = account.id
+        payment.provider_id = provider_payment.id
+        payment.at_door, payment.on_page = origin.at_door, bool(origin.language)
+        if registration.holder == origin.holder:
+            payment.payer, payment.person = registration.box, registration.person
+        if registration.booking is not UNSET and (
+            shares.keys() - {registration.id} or is_incomplete(registration)
+        ):
+            payment.dates = {registration.id: 0} | shares
+        paid_for = [
+            booked for booked, _ in occurrences if booked.id == registration.id or booked.id in payment.dates
+        ]
+        payment.orders = {booked.id: order_of(booked) for booked in paid_for}
         due_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
         await records.put(
             organizer,
-            identity,
-            earlier,
-            value,
+            record_id,
+            existing,
+            payment,
             provider_payment.at_ms,
-            event=own.event,
+            event=registration.event,
             due_ms=due_ms,
             expires_ms=0,
         )
@@ -330,13 +346,14 @@ def _origin(signer: Signer, return_url: str) -> Origin | None:
     """Identify the payer from a return URL. Returns None unless this deployment signed its link."""
     if (match := _RETURN_URL.search(return_url)) is None:
         return None
-    at_door = match[1] == "pay"
-    link = signer.read_payer(match[2]) if at_door else signer.read_link(match[2])
+    page, token, language = match.groups()
+    at_door = page == "pay"
+    link = signer.read_payer(token) if at_door else signer.read_link(token)
     is_valid = signer.verify_payer if at_door else signer.verify_link
     # The signature covers the holder version, which the URL does not contain, so try each.
     for holder in range(1, HOLDERS_TRIED + 1):
         if link is not None and is_valid(link, holder):
-            return Origin(link.registration, holder, at_door, match[3] or "")
+            return Origin(link.registration, holder, at_door, language or "")
     return None
 
 
@@ -346,7 +363,9 @@ def _arrived_minor(payment_id: str, occurrence: BookedOccurrence) -> int | None:
 
 
 def _logged_shares(payment_id: str, occurrences: Sequence[BookedOccurrence]) -> dict[str, int]:
-    """The shares of the registrations that have the payment's money or its open checkout."""
+    """Return the payment's share in each registration that has received its money or has its checkout
+    open.
+    """
     shares = {}
     for occurrence in occurrences:
         registration, checkout = occurrence.registration, opened_of(occurrence.registration)

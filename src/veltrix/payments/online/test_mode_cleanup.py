@@ -25,10 +25,14 @@ _RETRY_DELAY_MS: Final = 2_000
 
 class TestModeCleanup:
     def __init__(
-        self, records: RecordStore[PaymentRecord], practice: BuiltInTestProvider, submit: Submit, clock: Clock
+        self,
+        records: RecordStore[PaymentRecord],
+        test_provider: BuiltInTestProvider,
+        submit: Submit,
+        clock: Clock,
     ) -> None:
         self._records = records
-        self._test_provider = practice
+        self._test_provider = test_provider
         self._submit = submit
         self._clock = clock
 

@@ -88,13 +88,18 @@ class BuiltInTestProvider(WithoutBalance):
             if sum(value.refunds.values()) > value.amount_minor:
                 raise Rejected("more would go back than was paid")
             if await self._records.change(record, value) is not None:
-                return ProviderRefund(order.id, RefundState.DONE, "", value.refunds[order.id], order.id)
+                return ProviderRefund(
+                    order.id, RefundState.DONE, amount_minor=value.refunds[order.id], order=order.id
+                )
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         """Return a payment's refunds; the list is empty once the payment's record has expired."""
         record = await self._records.get(_NO_ORGANIZER, reference)
         refunds = {} if record is None else record.value.refunds
-        return [ProviderRefund(name, RefundState.DONE, "", minor, name) for name, minor in refunds.items()]
+        return [
+            ProviderRefund(refund_id, RefundState.DONE, amount_minor=amount_minor, order=refund_id)
+            for refund_id, amount_minor in refunds.items()
+        ]
 
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
         raise Rejected("no refund waits for balance")
@@ -165,8 +170,8 @@ class BuiltInTestProvider(WithoutBalance):
                 (record.value.currency, record.document.created_ms, record.id),
             )
             yield Movement(record.id, MovementKind.PAYMENT, value.amount_minor, 0, *common_fields)
-            for name, amount_minor in value.refunds.items():
-                yield Movement(name, MovementKind.REFUND, -amount_minor, 0, *common_fields)
+            for refund_id, amount_minor in value.refunds.items():
+                yield Movement(refund_id, MovementKind.REFUND, -amount_minor, 0, *common_fields)
 
     async def _paid_records(self, account: ProviderAccount) -> AsyncIterator[Record[BuiltInTestPayment]]:
         """Yield the account's paid payments, newest first."""
@@ -211,7 +216,7 @@ class BuiltInTestProvider(WithoutBalance):
             value.state,
             url if value.state is ProviderPaymentState.OPEN else "",
             record.id,
-            value.amount_minor if paid else 0,
-            0 if paid else None,
+            paid_minor=value.amount_minor if paid else 0,
+            fee_minor=0 if paid else None,
             refunded_minor=sum(value.refunds.values()),
         )

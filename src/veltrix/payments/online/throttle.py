@@ -43,8 +43,11 @@ class Endpoint(Enum):
 
 
 class _Window:
-    """Enforces one limit in every second. Requests leave in small groups, because the commands and mails of
-    a group are processed as a batch."""
+    """A sliding window that enforces one requests-per-second limit.
+
+    Requests are released in small bursts, so that the resulting commands and mails can be processed in
+    batches.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -52,11 +55,14 @@ class _Window:
         self.lock = asyncio.Lock()
 
     async def take(self, limit: float) -> None:
-        """Wait until another request may leave. The caller holds `lock`."""
-        whole = ceil(limit)
-        # Allow `whole` requests per period, using only the fraction `PROVIDER_RATE_USED` of the limit.
-        period_s = whole / limit / limits.PROVIDER_RATE_USED
-        for requests, span_s in ((whole, period_s), (ceil(whole / _GROUPS_PER_S), period_s / _GROUPS_PER_S)):
+        """Wait until another request may be sent. The caller holds `lock`."""
+        per_period = ceil(limit)
+        # Allow `per_period` requests per period, using only the fraction `PROVIDER_RATE_USED` of the limit.
+        period_s = per_period / limit / limits.PROVIDER_RATE_USED
+        for requests, span_s in (
+            (per_period, period_s),
+            (ceil(per_period / _GROUPS_PER_S), period_s / _GROUPS_PER_S),
+        ):
             if len(self._sent_s) >= requests:
                 wait_s = self._sent_s[-requests] + span_s - self._clock.monotonic_s()
                 if wait_s > 0:
@@ -99,7 +105,10 @@ class ProviderThrottle:
 
     @contextmanager
     def opening(self) -> Iterator[None]:
-        """Count a checkout that skips the queue. Simultaneous buyers would all find the queue empty."""
+        """Count a checkout that a buyer's request opens directly, bypassing the queue.
+
+        Without this count, simultaneous buyers would all find the queue empty and bypass it.
+        """
         self._opening += 1
         try:
             yield
@@ -115,8 +124,8 @@ class ProviderThrottle:
             self._opened_s = deque([self._clock.monotonic_s()], maxlen=_SAMPLES_MAX)
         if payment not in self._line:
             self._line[payment] = _QueueEntry(next(self._numbers), self._clock.now_ms())
-        behind = next(reversed(self._line.values())).number - self._line[payment].number
-        return self._estimate_wait_s(max(0, len(self._line) - 1 - behind))
+        payments_behind = next(reversed(self._line.values())).number - self._line[payment].number
+        return self._estimate_wait_s(max(0, len(self._line) - 1 - payments_behind))
 
     def dequeue(self, payment: str) -> None:
         """Remove a payment from the queue because this process or another has opened its checkout."""
@@ -148,7 +157,7 @@ class ProviderThrottle:
 
     @property
     def _share(self) -> float:
-        """This process's part of the limits."""
+        """The fraction of the account's rate limits that this process currently uses."""
         growth = (self._clock.monotonic_s() - self._slowed_s) * _SHARE_GROWTH_PER_S
         return min(self._slowed_share + growth, 1.0)
 

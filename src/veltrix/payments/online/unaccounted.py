@@ -51,8 +51,11 @@ class UnaccountedState(StrEnum):
 
 
 class BookEntry(msgspec.Struct, frozen=True):
-    """A change of the money that belongs to no registration. `at_ms` is when it was learned, so that no
-    closed month changes. `kind` is `payment`, `refund`, `dispute` or `assigned`."""
+    """A change in the amount that belongs to no registration.
+
+    `kind` is `payment`, `refund`, `dispute` or `assigned`. `at_ms` is when the change was detected rather
+    than when it happened, so that closed accounting months stay unchanged.
+    """
 
     kind: str
     amount_minor: int
@@ -124,12 +127,19 @@ def derived_id(provider_id: str) -> str:
 
 
 async def find_payment_record(
-    payments: RecordStore[PaymentRecord], organizer: str, listed: KnownPayment
+    payments: RecordStore[PaymentRecord], organizer: str, provider_payment: KnownPayment
 ) -> Record[PaymentRecord] | None:
-    """Our record of a payment. After a restore, a second checkout can have the id of a forgotten one."""
-    for identity in (listed.payment, derived_id(listed.id)):
-        record = await payments.get(organizer, identity)
-        if record and record.value.provider_id == listed.id and record.value.stage is not Stage.CLOSED:
+    """Return our record of a provider's payment, if any.
+
+    After a restore, a new checkout can reuse a lost payment's id. The lost one then has a `derived_id`.
+    """
+    for record_id in (provider_payment.payment, derived_id(provider_payment.id)):
+        record = await payments.get(organizer, record_id)
+        if (
+            record
+            and record.value.provider_id == provider_payment.id
+            and record.value.stage is not Stage.CLOSED
+        ):
             return record
     return None
 
@@ -160,14 +170,14 @@ class UnaccountedStore:
         self, organizer: str, name: str, value: Unaccounted, now_ms: int, event: str, *, is_due: bool = False
     ) -> None:
         """Store an item under the id that is derived from `name`, unless it is known."""
-        identity, due_ms = derived_id(name), now_ms if is_due else now_ms + limits.DAY_MS
-        if await self.get(organizer, identity) is None:
+        record_id, due_ms = derived_id(name), now_ms if is_due else now_ms + limits.DAY_MS
+        if await self.get(organizer, record_id) is None:
             await self.current.add(
-                self.current.new(organizer, identity, value, now_ms, event=event, due_ms=due_ms)
+                self.current.new(organizer, record_id, value, now_ms, event=event, due_ms=due_ms)
             )
 
-    async def get(self, organizer: str, identity: str) -> Record[Unaccounted] | None:
-        return await self.current.get(organizer, identity) or await self._settled.get(organizer, identity)
+    async def get(self, organizer: str, record_id: str) -> Record[Unaccounted] | None:
+        return await self.current.get(organizer, record_id) or await self._settled.get(organizer, record_id)
 
     async def all_current(self, organizer: str) -> list[Record[Unaccounted]]:
         return await self.current.load_all(organizer)
@@ -205,8 +215,8 @@ class UnaccountedStore:
         for record in records:
             value = record.value
             if await self.is_unsettled(value):
-                name = value.payment if value.kind is UnaccountedKind.REFUNDED_TICKET else record.id
-                items[record.document.organizer, value.kind, name].append(record)
+                group_key = value.payment if value.kind is UnaccountedKind.REFUNDED_TICKET else record.id
+                items[record.document.organizer, value.kind, group_key].append(record)
         return list(items.values())
 
     async def incomplete_comparisons(self) -> list[Record[Comparison]]:

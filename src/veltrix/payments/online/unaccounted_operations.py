@@ -157,7 +157,8 @@ class UnaccountedOperations:
         if record.value.state not in _STATES[body.action] or record.value.target != target:
             if body.action is SettleAction.ASSIGN and record.value.state is UnaccountedState.OPEN:
                 await self._check_assignment(record, body)
-            # The named record comes last, so that a repeated request completes an interrupted one.
+            # An item may consist of several records. The requested one is settled last, so that a retry after
+            # an interruption still settles the others.
             others = [
                 await self._settle(part, body.action, target) for part in await self._other_parts(record)
             ]
@@ -218,11 +219,13 @@ async def describe(
 ) -> UnaccountedOut:
     """Build the API representation of an item returned by `UnaccountedStore.unsettled`."""
     record = item[0]
-    value, listed = record.value, record.value.listed
-    name, email = ("", "") if listed is None else (listed.payer_name, listed.payer_email)
+    value, provider_payment = record.value, record.value.listed
+    name, email = (
+        ("", "") if provider_payment is None else (provider_payment.payer_name, provider_payment.payer_email)
+    )
     if not email and (payer := await _payer(queries, vault, payments, record)):
         name, email = name or payer.name, payer.email
-    title = "" if listed is None else listed.title
+    title = "" if provider_payment is None else provider_payment.title
     if not title and record.document.event and (view := await queries.event(record.document.event)):
         title = view.event.spec.title.best("")
     is_payment = value.kind is UnaccountedKind.UNKNOWN_PAYMENT

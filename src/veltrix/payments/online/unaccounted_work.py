@@ -55,12 +55,12 @@ class UnaccountedWork:
         organizer, value = record.document.organizer, deepcopy(record.value)
         # Only payments without a registration have `listed`, the provider's description of them.
         if value.listed is None or value.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED):
-            return await self._save(record, value, is_over=not await self._store.is_unsettled(value))
+            return await self._save(record, value, archive=not await self._store.is_unsettled(value))
         account = await self._payments.accounts.of(organizer)
         if account is None:
             if value.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
                 raise Problem("no_payment_account")
-            return await self._save(record, value, is_over=value.state is UnaccountedState.REFUNDED)
+            return await self._save(record, value, archive=value.state is UnaccountedState.REFUNDED)
         account = account.resolve(value.account or value.provider)
         if value.state is UnaccountedState.ASSIGNING:
             return await self._assign(record, value, account)
@@ -71,10 +71,10 @@ class UnaccountedWork:
             await self._store.current.change(record, value, due_ms=self._clock.now_ms())
             raise
         is_old = self._clock.now_ms() > value.entries[-1].at_ms + _FOLLOWED_MS
-        return await self._save(record, value, is_over=value.state is UnaccountedState.REFUNDED and is_old)
+        return await self._save(record, value, archive=value.state is UnaccountedState.REFUNDED and is_old)
 
     async def excess_minor(self, value: Unaccounted, target: Registration) -> int:
-        """What is refunded if the payment is assigned to this registration."""
+        """Return the overpayment that would be refunded if the payment were assigned to this registration."""
         return max(0, value.left_minor - await self._takeover.claim_minor(target))
 
     async def _assign(
@@ -86,7 +86,7 @@ class UnaccountedWork:
         await self._takeover.adopt(record.document.organizer, account, value.listed, origin)
         value.state = UnaccountedState.ASSIGNED
         value.book("assigned", -value.left_minor, self._clock.now_ms())
-        return await self._save(record, value, is_over=True)
+        return await self._save(record, value, archive=True)
 
     async def _sync(self, organizer: str, account: StoredProviderAccount, value: Unaccounted) -> None:
         """Read what has become of the payment, and refund the rest if the organizer has asked for that."""
@@ -121,18 +121,20 @@ class UnaccountedWork:
         else:
             waiting_minor = 0  # the organizer may still assign the payment, which then lists its own refunds
             value.state = UnaccountedState.OPEN if value.left_minor > 0 else UnaccountedState.REFUNDED
-        # Update the index of refunds that wait for balance at the provider; this is 1 payment.
+        # Update the index of refunds that wait for balance at the provider.
         await self._payments.problems.waiting.update(
-            organizer, value.provider_id, WaitingSum(value.provider, value.currency, waiting_minor, 1)
+            organizer,
+            value.provider_id,
+            WaitingSum(value.provider, value.currency, waiting_minor, payments=1),
         )
 
     async def _save(
-        self, record: Record[Unaccounted], value: Unaccounted, *, is_over: bool
+        self, record: Record[Unaccounted], value: Unaccounted, *, archive: bool
     ) -> Record[Unaccounted]:
         saved = await self._store.current.change(record, value, due_ms=self._clock.now_ms() + limits.DAY_MS)
         if saved is None:
             return await self._store.get(record.document.organizer, record.id) or record
-        if is_over:
+        if archive:
             await self._store.archive(saved)
         return saved
 

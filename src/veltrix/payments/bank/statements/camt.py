@@ -75,7 +75,7 @@ class _EntryParser(TreeBuilder):
 def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
     """Return all transactions, numbered by their entry. Raises `UnreadableFile`."""
     entries = _EntryParser(rows_max)
-    parser = XMLParser(target=entries)  # noqa: S314 - see the import
+    parser = XMLParser(target=entries)  # noqa: S314 - `_EntryParser` rejects entity definitions
     try:
         # Expat would trust the outdated encoding declaration of a file that was re-saved as UTF-16.
         parser.feed(decode(raw)[0] if raw.startswith(_UTF_16) else raw)
@@ -88,18 +88,18 @@ def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
 
 
 def _rows(entry: Element, number: int) -> Iterator[StatementRow]:
-    """The transactions of an entry. One entry may have several, such as all of a day."""
-    parts = entry.findall("NtryDtls/TxDtls")
-    if len(parts) < 2 or any(_amount(part) is None for part in parts):
-        parts = [entry]
-    for part in parts:
-        yield _row(entry, part, number)
+    """Yield the transactions of an entry. A batch entry has several, such as all those of one day."""
+    transactions = entry.findall("NtryDtls/TxDtls")
+    if len(transactions) < 2 or any(_amount(transaction) is None for transaction in transactions):
+        transactions = [entry]
+    for transaction in transactions:
+        yield _row(entry, transaction, number)
 
 
-def _row(entry: Element, part: Element, number: int) -> StatementRow:
-    texts = [element.text.strip() for name in _TEXTS for element in part.iter(name) if element.text]
-    text, amount = " ".join(texts) or _text(entry, "AddtlNtryInf"), _amount(part)
-    direction = _text(part, "CdtDbtInd") or _text(entry, "CdtDbtInd")
+def _row(entry: Element, transaction: Element, number: int) -> StatementRow:
+    texts = [element.text.strip() for name in _TEXTS for element in transaction.iter(name) if element.text]
+    text, amount = " ".join(texts) or _text(entry, "AddtlNtryInf"), _amount(transaction)
+    direction = _text(transaction, "CdtDbtInd") or _text(entry, "CdtDbtInd")
     if (_text(entry, "Sts/Cd") or _text(entry, "Sts")) not in _BOOKED:
         return IgnoredRow(number, IgnoreReason.NOT_BOOKED, text)
     if direction == "DBIT":
@@ -115,15 +115,17 @@ def _row(entry: Element, part: Element, number: int) -> StatementRow:
         day=day,
         unreadable_day="" if day else _text(entry, "BookgDt/*") or _text(entry, "ValDt/*"),
         text=text,
-        payer=next((name for role in _PAYERS if (name := _name(part, role))), ""),
-        account=_text(part, ".//DbtrAcct/Id/IBAN") or _text(part, ".//DbtrAcct/Id/Othr/Id"),
-        bank_id=_text(part, "Refs/AcctSvcrRef") or _text(entry, "AcctSvcrRef"),
-        other=" ".join(content for element in part.iter() if (content := (element.text or "").strip())),
+        payer=next((name for role in _PAYERS if (name := _name(transaction, role))), ""),
+        account=_text(transaction, ".//DbtrAcct/Id/IBAN") or _text(transaction, ".//DbtrAcct/Id/Othr/Id"),
+        bank_id=_text(transaction, "Refs/AcctSvcrRef") or _text(entry, "AcctSvcrRef"),
+        other=" ".join(
+            content for element in transaction.iter() if (content := (element.text or "").strip())
+        ),
     )
 
 
 def _amount(element: Element) -> tuple[Decimal, str] | None:
-    """The amount in the currency of the account; None if it is missing or no number."""
+    """Return the amount and the account's currency, or None if the amount is missing or invalid."""
     for path in ("Amt", "AmtDtls/TxAmt/Amt"):
         amount_element = element.find(path)
         if amount_element is not None:
@@ -135,8 +137,8 @@ def _amount(element: Element) -> tuple[Decimal, str] | None:
     return None
 
 
-def _name(part: Element, role: str) -> str:
-    return _text(part, f".//{role}/Nm") or _text(part, f".//{role}/Pty/Nm")
+def _name(transaction: Element, role: str) -> str:
+    return _text(transaction, f".//{role}/Nm") or _text(transaction, f".//{role}/Pty/Nm")
 
 
 def _day(entry: Element, name: str) -> str:

@@ -16,7 +16,7 @@ from veltrix.formatting.number_parsing import ParsedNumber, currency_of, parse_n
 
 
 class StatementField(StrEnum):
-    """What a column of a bank's export can be. `AMOUNT` has a sign, or a direction beside it."""
+    """The meaning of a column. An `AMOUNT` is either signed or accompanied by a `DIRECTION` column."""
 
     DAY = "day"
     AMOUNT = "amount"
@@ -91,22 +91,24 @@ def read_heading(text: str, default_currency: str) -> StatementColumn:
     """
     words = text.replace("*", "").replace("_", " ").split()
     currencies = [_currency(word.strip("()[].:,"), default_currency) for word in words]
-    kept = [word for word, currency in zip(words, currencies, strict=True) if not currency]
-    while len(kept) not in (0, 1, len(words)) and fold_name(kept[-1]) in _FILLER_WORDS:
-        kept.pop()
-    plain = " ".join(kept)
-    name = _normalize(plain)
-    field = _FIELD_BY_HEADING.get(name) or _FIELD_BY_HEADING.get(_normalize(_BRACKETS.sub("", plain)))
+    label_words = [word for word, currency in zip(words, currencies, strict=True) if not currency]
+    while len(label_words) not in (0, 1, len(words)) and fold_name(label_words[-1]) in _FILLER_WORDS:
+        label_words.pop()
+    label = " ".join(label_words)
+    name = _normalize(label)
+    field = _FIELD_BY_HEADING.get(name) or _FIELD_BY_HEADING.get(_normalize(_BRACKETS.sub("", label)))
     if field is None and not _OTHER_MONEY.search(name):
-        parts = set(_WORDS.findall(fold_name(plain)))
+        parts = set(_WORDS.findall(fold_name(label)))
         field = next((candidate for candidate, words in _KEYWORDS.items() if words & parts), None)
     return StatementColumn(field, next(filter(None, currencies), ""))
 
 
 def _currency(word: str, default_currency: str) -> str:
-    """The currency that a word of a heading names: a code, a sign, or the euro."""
-    named = word in MINOR_DIGITS or not word.isalpha() or word.casefold() in ("eur", "euro", "euros")
-    return currency_of(word, default_currency) if named else ""
+    """Return the currency for a code, a symbol or the word "euro", or else an empty string."""
+    may_be_currency = (
+        word in MINOR_DIGITS or not word.isalpha() or word.casefold() in ("eur", "euro", "euros")
+    )
+    return currency_of(word, default_currency) if may_be_currency else ""
 
 
 def _normalize(text: str) -> str:
@@ -118,12 +120,12 @@ def is_own_account_heading(text: str) -> bool:
 
 
 def names_counterparty(heading: str) -> bool:
-    """Whether the heading of a column of accounts says whose they are."""
+    """Whether an account column's heading is specific to the counterparty, unlike a bare `IBAN`."""
     return _normalize(_BRACKETS.sub("", heading)) not in ("", _IBAN)
 
 
 def heading_score(row: Sequence[str]) -> int:
-    """Score a row as the header: its number of known fields, or 0 unless it has an amount and one more."""
+    """Score a row as the header: its number of known fields, or 0 without an amount and a second field."""
     cells = [cell for cell in row[: limits.SPREADSHEET_COLUMNS_MAX] if cell.strip()]
     fields = {read_heading(cell, "EUR").field for cell in cells} - {None}
     return len(fields) if fields & _AMOUNT_FIELDS and len(fields) >= _MIN_KNOWN_HEADINGS else 0
@@ -144,16 +146,18 @@ def detect_columns(
     payer_accounts = [
         index for index in accounts if index >= len(heading) or _normalize(heading[index]) != _IBAN
     ]
-    for index in set(accounts) - set(payer_accounts) if payer_accounts else ():  # the organizer's account
-        columns[index] = StatementColumn(None)
+    if payer_accounts:  # any other account column is the organizer's
+        for index in set(accounts) - set(payer_accounts):
+            columns[index] = StatementColumn(None)
     payers = [index for index, column in enumerate(columns) if column.field is StatementField.PAYER]
-    specific = [
+    specific_payers = [
         index
         for index in payers
         if index >= len(heading) or _normalize(heading[index]) not in _GENERIC_NAME_HEADINGS
     ]
-    for index in set(payers) - set(specific) if specific else ():
-        columns[index] = StatementColumn(None)
+    if specific_payers:
+        for index in set(payers) - set(specific_payers):
+            columns[index] = StatementColumn(None)
     return columns
 
 
@@ -182,8 +186,8 @@ def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]
         StatementField.DIRECTION,
         StatementField.BALANCE,
     ):
-        numbers = sum(read_amount(cell, "") is not None for cell in cells)
-        if numbers * 2 > len(cells):
+        amount_count = sum(read_amount(cell, "") is not None for cell in cells)
+        if amount_count * 2 > len(cells):
             return StatementField.AMOUNT if field is StatementField.DIRECTION else field
         return StatementField.DIRECTION if field is StatementField.DIRECTION else None
     if all(cell.upper() in MINOR_DIGITS for cell in cells):
@@ -204,7 +208,7 @@ def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | 
             return None
         if number is not None and sign == -1:
             number = ParsedNumber(
-                {point: -abs(value) for point, value in number.readings.items()}, number.words
+                {separator: -abs(value) for separator, value in number.readings.items()}, number.words
             )
     return None if number is None else (number, currency)
 
@@ -221,7 +225,7 @@ def has_not_arrived(text: str) -> bool:
 
 
 def is_balance(text: str) -> bool:
-    """Whether a row has a balance or a sum, by its text."""
+    """Whether a row's text labels it as a balance or a total."""
     return bool(_BALANCE_ROW.match(fold_name(text)))
 
 
@@ -241,7 +245,7 @@ def guess_columns(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
             StatementColumn(StatementField.CREDIT),
         )
     elif len(amounts) > 1 or not _have_direction(rows, amounts, columns):
-        for index in amounts:  # one may be the balance
+        for index in amounts:  # ambiguous: an amount column may be the balance
             columns[index] = StatementColumn(None)
     return columns
 
@@ -251,7 +255,7 @@ def _cell(row: Sequence[str], index: int) -> str:
 
 
 def _is_one_way(debit: str, credit: str) -> bool:
-    """Whether a row has an amount in only one of two columns, and the first one is for debits."""
+    """Whether two cells fit a debit and a credit column: no debit, or a negative debit and no credit."""
     return not debit or (debit[0] == "-" and not credit)
 
 
@@ -266,8 +270,8 @@ def _have_direction(
         return True
     for index, column in enumerate(columns):
         cells = [cell for row in rows if (cell := _cell(row, index))]
-        short = column.field is StatementField.TEXT and max(map(len, cells)) <= _SHORT_CHARS
-        if short and len(set(cells)) == 2 < len(cells):
+        is_short_text = column.field is StatementField.TEXT and max(map(len, cells)) <= _SHORT_CHARS
+        if is_short_text and len(set(cells)) == 2 and len(cells) > 2:
             return False
     return True
 

@@ -55,7 +55,7 @@ def read_mt940(text: str) -> list[StatementRow]:
     """Return all transactions, numbered by their line in the file."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     currency, transactions = "", list[tuple[BankTransaction, IgnoreReason | None]]()
-    undescribed: BankTransaction | None = None
+    last_transaction: BankTransaction | None = None
     own_accounts = set[str]()
     # Tags: 25 is the statement's account, 60 the opening balance, 34F a floor limit (both name the currency),
     # 61 a transaction, 86 its details, and 62 the closing balance.
@@ -67,12 +67,12 @@ def read_mt940(text: str) -> list[StatementRow]:
             currency = match[match.lastindex or 1] if match else currency
         elif tag == "61":
             transactions.append(_transaction(line, value, currency))
-            undescribed = transactions[-1][0]
-        elif tag == "86" and undescribed is not None and not undescribed.other:
-            _add_details(undescribed, value)
-            undescribed.is_own_account = is_among(undescribed.account, own_accounts)
+            last_transaction = transactions[-1][0]
+        elif tag == "86" and last_transaction is not None and not last_transaction.other:
+            _add_details(last_transaction, value)
+            last_transaction.is_own_account = is_among(last_transaction.account, own_accounts)
         elif tag.startswith("62"):
-            undescribed = None  # what follows is about the whole statement
+            last_transaction = None  # what follows is about the whole statement
     return [
         transaction
         if reason is None
@@ -88,12 +88,12 @@ def read_mt940(text: str) -> list[StatementRow]:
 
 def _tags(text: str) -> Iterator[tuple[int, str, str]]:
     """Yield the line number, tag and value of each field in the file."""
-    line, position, marks = 1, 0, list(_TAG.finditer(text))
-    for index, mark in enumerate(marks):
-        line, position = line + text.count("\n", position, mark.start()), mark.start()
-        end = marks[index + 1].start() if index + 1 < len(marks) else len(text)
-        value = text[mark.end() : end]
-        yield line, mark[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
+    line, position, tag_matches = 1, 0, list(_TAG.finditer(text))
+    for index, tag_match in enumerate(tag_matches):
+        line, position = line + text.count("\n", position, tag_match.start()), tag_match.start()
+        end = tag_matches[index + 1].start() if index + 1 < len(tag_matches) else len(text)
+        value = text[tag_match.end() : end]
+        yield line, tag_match[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
 
 
 def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction, IgnoreReason | None]:
@@ -101,13 +101,14 @@ def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction,
     match = _LINE.match(value)
     if match is None:
         return BankTransaction(line, Decimal(0), currency, text=value), IgnoreReason.UNREADABLE
-    amount = Decimal(match[5].replace(".", "").replace(",", ".").rstrip("."))
-    reference, _, bank_id = (part.strip().replace("NONREF", "") for part in match[7].partition("//"))
-    day = _day(match[1], match[2])
+    value_day, entry_day, mark, amount_text, references = match.group(1, 2, 3, 5, 7)
+    amount = Decimal(amount_text.replace(".", "").replace(",", ".").rstrip("."))
+    reference, _, bank_id = (part.strip().replace("NONREF", "") for part in references.partition("//"))
+    day = _day(value_day, entry_day)
     transaction = BankTransaction(
-        line, amount, currency, day, reference, bank_id=bank_id, unreadable_day="" if day else match[1]
+        line, amount, currency, day, reference, bank_id=bank_id, unreadable_day="" if day else value_day
     )
-    return transaction, _IGNORED_MARKS.get(match[3])
+    return transaction, _IGNORED_MARKS.get(mark)
 
 
 def _day(value_day: str, entry_day: str | None) -> str:
@@ -148,6 +149,6 @@ def _add_details(transaction: BankTransaction, value: str) -> None:
 
 
 def _split_by_labels(labels: re.Pattern[str], text: str) -> dict[str, str]:
-    """The parts of a text by the labels before them."""
+    """Split a text at its labels, and return the text that follows each label."""
     parts = labels.split(text)
     return dict(zip(parts[1::2], parts[2::2], strict=True))

@@ -75,18 +75,22 @@ def _own_accounts_in_column(
 
     Banks that list the counterparty's account also list their name, and do not put that account first.
     """
-    payers = [position for position, column in enumerate(columns) if column.field is StatementField.PAYER]
-    names = defaultdict[str, set[str]](set)
+    payer_columns = [
+        position for position, column in enumerate(columns) if column.field is StatementField.PAYER
+    ]
+    names_by_account = defaultdict[str, set[str]](set)
     for row in rows:
         if account := normalize_account(_cell(row, index)):
-            names[account].update(name_key(name) for position in payers[:1] if (name := _cell(row, position)))
-    is_leading = not any(column.field for column in columns[:index])
-    if payers:
-        is_own = is_leading and (len(names) == 1 or payers[0] != index + 1)
+            names_by_account[account].update(
+                name_key(name) for position in payer_columns[:1] if (name := _cell(row, position))
+            )
+    is_first_known_column = not any(column.field for column in columns[:index])
+    if payer_columns:
+        is_own = is_first_known_column and (len(names_by_account) == 1 or payer_columns[0] != index + 1)
     else:
-        is_own = has_heading or is_leading or len(names) == 1
+        is_own = has_heading or is_first_known_column or len(names_by_account) == 1
     # An account that appears with several payers' names cannot be a payer's.
-    return (account for account, holders in names.items() if is_own or len(holders) > 1)
+    return (account for account, holders in names_by_account.items() if is_own or len(holders) > 1)
 
 
 def _cell(row: Sequence[str], index: int) -> str:

@@ -138,12 +138,12 @@ def _parse(raw: bytes, params: StatementParseParams) -> ParsedStatement:
     payments, ignored = dict[str, StatementPayment](), list[IgnoredRow]()
     references = _ReferenceFinder(params.events)
     for file_number, file in enumerate(_files(raw)):
-        equal_rows: Counter[str] = Counter()
+        content_counts: Counter[str] = Counter()
         for row in _rows(file, params):
             if isinstance(row, IgnoredRow):
                 ignored.append(IgnoredRow(row.row, row.reason, row.text[:_SHOWN_CHARS], row.day))
                 continue
-            payment = _payment(row, references.find(row), params, equal_rows)
+            payment = _payment(row, references.find(row), params, content_counts)
             if not payment.amount_minor:
                 ignored.append(IgnoredRow(row.row, IgnoreReason.NO_PAYMENT, payment.text))
                 continue
@@ -166,13 +166,13 @@ class _ReferenceFinder:
         self._one_event_by_key = {key: events[0] for key, events in self._events_by_key.items()}
 
     def find(self, transaction: BankTransaction) -> dict[str, list[int]]:
-        """The ticket numbers by event. The payer's text has priority over the rest of the row."""
+        """Return the referenced ticket numbers by event id, preferring the payer's message to other cells."""
         references: dict[str, list[int]] = {}
         for text in (transaction.text, transaction.other):
             # Each event that is found is masked in the first map, so that the next search finds another.
             not_found_yet = ChainMap({}, self._one_event_by_key)
-            while named := named_event(text, not_found_yet):
-                key = event_key(named)
+            while matched_event := named_event(text, not_found_yet):
+                key = event_key(matched_event)
                 not_found_yet[key] = ""
                 for event in self._events_by_key[key]:
                     references.setdefault(event, find_payment_references(text, event))
@@ -186,22 +186,24 @@ def _files(raw: bytes) -> Iterator[bytes]:
         return
     try:
         with zipfile.ZipFile(BytesIO(raw)) as archive:
-            parts = [
-                part for part in archive.infolist() if not part.is_dir() and _is_visible_file(part.filename)
+            members = [
+                member
+                for member in archive.infolist()
+                if not member.is_dir() and _is_visible_file(member.filename)
             ]
-            if any(part.filename in _WORKBOOK_MEMBERS for part in archive.infolist()):
+            if any(member.filename in _WORKBOOK_MEMBERS for member in archive.infolist()):
                 yield raw
                 return
-            if not parts:
+            if not members:
                 raise UnreadableFile(ReaderFault("", "no_bank_file"))
-            if len(parts) > limits.BANK_FILES_MAX:
+            if len(members) > limits.BANK_FILES_MAX:
                 raise UnreadableFile(ReaderFault("", "many_statements", {"most": limits.BANK_FILES_MAX}))
-            if sum(part.file_size for part in parts) > limits.SPREADSHEET_READ_FILE_MAX_BYTES or (
-                sum(_estimate_rows(archive.read(part)) for part in parts) > limits.BANK_ARCHIVE_ROWS_MAX
+            if sum(member.file_size for member in members) > limits.SPREADSHEET_READ_FILE_MAX_BYTES or (
+                sum(_estimate_rows(archive.read(member)) for member in members) > limits.BANK_ARCHIVE_ROWS_MAX
             ):
                 raise UnreadableFile(ReaderFault("", "long_statements"))
-            for part in parts:
-                yield archive.read(part)
+            for member in members:
+                yield archive.read(member)
     except (zipfile.BadZipFile, ValueError, NotImplementedError, RuntimeError):  # RuntimeError: encrypted
         raise UnreadableFile(ReaderFault("", "no_bank_file")) from None
 
@@ -227,7 +229,7 @@ def _rows(raw: bytes, params: StatementParseParams) -> Iterable[StatementRow]:
 
 def _table(raw: bytes, params: StatementParseParams) -> StatementTable:
     if is_workbook(raw):
-        rows = read_workbook(raw, params.rows_max, bank_columns.heading_score)[3]
+        *_, rows = read_workbook(raw, params.rows_max, bank_columns.heading_score)
     else:
         text = decode(raw, params.charset)[0]
         if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")) or is_mt940(text):
@@ -240,28 +242,28 @@ def _payment(
     transaction: BankTransaction,
     references: dict[str, list[int]],
     params: StatementParseParams,
-    equal_rows: Counter[str],
+    content_counts: Counter[str],
 ) -> StatementPayment:
-    """Build a payment with its key. `equal_rows` counts the file's earlier payments by content."""
+    """Build a payment with its key. `content_counts` counts the file's earlier payments by content."""
     currency = transaction.currency or next((params.events[event] for event in references), params.currency)
     digits = MINOR_DIGITS.get(currency, 2)
     amount_minor = round(transaction.amount.scaleb(digits))
     if amount_minor > limits.PRICE_MAX_MINOR:
-        most = f"{Decimal(limits.PRICE_MAX_MINOR).scaleb(-digits)} {currency}"
-        raise UnreadableFile(ReaderFault("/amount", "too_large", {"most": most}))
+        maximum = f"{Decimal(limits.PRICE_MAX_MINOR).scaleb(-digits)} {currency}"
+        raise UnreadableFile(ReaderFault("/amount", "too_large", {"most": maximum}))
     origin = [transaction.payer, transaction.account, transaction.bank_id]
     # Unrecognized columns often have notes, which change. But they may be all that tells two payers apart.
     texts = [transaction.text, *origin, "" if any(origin) else transaction.unrecognized]
     tickets = sorted({(event_key(event), number) for event in references for number in references[event]})
     plain_texts = [_alphanumeric(fold_with_umlauts(text)) for text in texts]
     content = repr((transaction.day, amount_minor, currency, plain_texts, tickets))
-    equal_rows[content] += 1
+    content_counts[content] += 1
     is_own_account = transaction.is_own_account or is_among(transaction.account, params.own_ibans)
     return StatementPayment(
         row=transaction.row,
         amount_minor=amount_minor,
         currency=currency,
-        key=blake2b(f"{content}{equal_rows[content]}".encode(), digest_size=16).hexdigest(),
+        key=blake2b(f"{content}{content_counts[content]}".encode(), digest_size=16).hexdigest(),
         old_keys=list(transaction.old_keys),
         day=transaction.day,
         text=(transaction.text or transaction.other)[:_SHOWN_CHARS],

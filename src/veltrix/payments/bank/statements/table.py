@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from hashlib import blake2b
-from typing import Final
+from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.money.currencies import MINOR_DIGITS
@@ -35,6 +35,11 @@ _AMOUNT_FIELDS: Final = (
     StatementField.BALANCE,
 )
 _STATUS_FIELDS: Final = (StatementField.DAY, StatementField.STATUS)
+
+
+class _Amount(NamedTuple):
+    value: Decimal
+    currency: str
 
 
 @dataclass(slots=True)
@@ -110,13 +115,15 @@ class _RowParser:
             field: [index for index, column in enumerate(table.columns) if column.field is field]
             for field in StatementField
         }
-        self._money = money = _money_columns(indexes, rows)
-        if not money or (
-            rows and not any(_first(row, [*money, *indexes[StatementField.DEBIT]]) for row in rows)
+        self._money = amount_columns = _money_columns(indexes, rows)
+        if not amount_columns or (
+            rows and not any(_first(row, [*amount_columns, *indexes[StatementField.DEBIT]]) for row in rows)
         ):
             raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
         self._likely_currency = currency
-        self._heading_currency = next(filter(None, (table.columns[index].currency for index in money)), "")
+        self._heading_currency = next(
+            filter(None, (table.columns[index].currency for index in amount_columns)), ""
+        )
         row_currencies = {
             _first(row, indexes[StatementField.CURRENCY]).upper() for row in rows
         } & MINOR_DIGITS.keys()
@@ -128,7 +135,7 @@ class _RowParser:
         )
         self._days = _DayParser(rows, indexes[StatementField.DAY])
         self._own_accounts = own_accounts(table.rows, table.start, table.columns)
-        self._signed = any((amount := self._amount(row)) and amount[0] < 0 for row in rows)
+        self._signed = any((amount := self._amount(row)) and amount.value < 0 for row in rows)
         self._recognized = {index for columns in indexes.values() for index in columns}
         self._not_other = {*indexes[StatementField.TEXT], *indexes[StatementField.BALANCE]}
         self._old_key_columns = [index for index, cell in enumerate(table.heading) if not _was_balance(cell)]
@@ -142,9 +149,9 @@ class _RowParser:
             reason = IgnoreReason.NO_PAYMENT if is_balance else self._reason_for_missing_amount(row)
         elif _not_arrived(row, indexes):
             reason = IgnoreReason.NOT_BOOKED
-        elif is_balance or not (amount[0] or _first(row, indexes[StatementField.DEBIT])):
+        elif is_balance or not (amount.value or _first(row, indexes[StatementField.DEBIT])):
             reason = IgnoreReason.NO_PAYMENT
-        elif amount[0] <= 0 or _is_outgoing(row, indexes[StatementField.DIRECTION], signed=self._signed):
+        elif amount.value <= 0 or _is_outgoing(row, indexes[StatementField.DIRECTION], signed=self._signed):
             return IgnoredRow(number, IgnoreReason.OUTGOING, _joined(row, columns), self._days.read(row))
         elif indexes[StatementField.TEXT] and not text and not payer:  # a balance without a label
             reason = IgnoreReason.NO_PAYMENT
@@ -154,9 +161,9 @@ class _RowParser:
             day = self._days.read(row)
             return BankTransaction(
                 row=number,
-                amount=amount[0],
+                amount=amount.value,
                 currency=_first(row, indexes[StatementField.CURRENCY]).upper()
-                or amount[1]
+                or amount.currency
                 or self._heading_currency,
                 day=day,
                 unreadable_day="" if day else _first(row, indexes[StatementField.DAY][:1]),
@@ -171,7 +178,7 @@ class _RowParser:
             )
         return IgnoredRow(number, reason, _joined(row, columns))
 
-    def _amount(self, row: Row) -> tuple[Decimal, str] | None:
+    def _amount(self, row: Row) -> _Amount | None:
         return _amount(_first(row, self._money), self._decimal, self._likely_currency)
 
     def _reason_for_missing_amount(self, row: Row) -> IgnoreReason:
@@ -203,9 +210,9 @@ def _money_columns(indexes: Mapping[StatementField, list[int]], rows: Sequence[R
     return (filled or indexes[StatementField.AMOUNT])[:1]
 
 
-def _decimal_separator(rows: Iterable[Row], money: list[int], currency: str) -> str:
+def _decimal_separator(rows: Iterable[Row], amount_columns: list[int], currency: str) -> str:
     """Detect the decimal separator from all amounts. Raises `UnreadableFile` if it is ambiguous."""
-    cells = [cell for row in rows for index in money if (cell := _cell(row, index))]
+    cells = [cell for row in rows for index in amount_columns if (cell := _cell(row, index))]
     text_cells = [cell for cell in cells if not isinstance(cell, NumberCell)]
     separator = detect_decimal_separator(text_cells, MINOR_DIGITS.get(currency, 2))
     if separator is None:
@@ -217,16 +224,16 @@ def _decimal_separator(rows: Iterable[Row], money: list[int], currency: str) -> 
     return separator or "."
 
 
-def _amount(cell: str, separator: str, default_currency: str) -> tuple[Decimal, str] | None:
-    """An amount with its sign, and the currency beside it; None for another text."""
+def _amount(cell: str, separator: str, default_currency: str) -> _Amount | None:
+    """Parse a cell as a signed amount with its currency, or return None if it is not an amount."""
     if isinstance(cell, NumberCell):
-        return Decimal(cell), ""
+        return _Amount(Decimal(cell), currency="")
     amount = bank_columns.read_amount(cell, default_currency)
     if amount is None:
         return None
     number, currency = amount
     # `readings` has the number's value for each decimal separator that it could be using.
-    return number.readings.get(separator, next(iter(number.readings.values()))), currency
+    return _Amount(number.readings.get(separator, next(iter(number.readings.values()))), currency)
 
 
 def _is_outgoing(row: Row, columns: Iterable[int], *, signed: bool) -> bool:
@@ -261,7 +268,7 @@ class _DayParser:
         self._dates = DateColumn(cells, "", order)
 
     def read(self, row: Row) -> str:
-        """The day of a row in ISO 8601; empty if it has none."""
+        """Return the row's booking date in ISO 8601, or an empty string if it has none."""
         day = self._dates.read(_first(row, self._columns))
         return "" if day is None else day.isoformat()
 
@@ -276,7 +283,6 @@ def _joined(row: Row, columns: Iterable[int]) -> str:
 
 
 def _first(row: Row, columns: Iterable[int]) -> str:
-    """The first of these cells that is not blank."""
     return next((cell for index in columns if (cell := _cell(row, index))), "")
 
 

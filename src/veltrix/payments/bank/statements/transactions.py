@@ -28,7 +28,7 @@ class BankTransaction:
     other: str = ""
     """The rest of the row's text."""
     unrecognized: str = ""
-    """The part of `other` that is in unknown columns."""
+    """The part of `other_text` that is in unknown columns."""
     old_keys: tuple[str, ...] = ()
     """The hashes by which releases before 0.2 identified the row."""
     is_own_account: bool = False

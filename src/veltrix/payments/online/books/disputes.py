@@ -59,7 +59,8 @@ class Disputes:
         """Queue a webhook if the dispute has changed since the last webhook."""
         payment, document, status = draft.value, draft.document, draft.value.dispute_status
         if payment.dispute != payment.announced_dispute or payment.announced_status not in (None, status):
-            is_new = payment.disputed and not payment.announced_dispute[0]
+            was_disputed, _ = payment.announced_dispute
+            is_new = payment.disputed and not was_disputed
             kind = ChangeKind.DISPUTE_OPENED if is_new else ChangeKind.DISPUTE_CHANGED
             dispute = PublicDispute(
                 draft.id, payment.registration, *payment.dispute, payment.currency, status
@@ -72,9 +73,16 @@ class Disputes:
     async def _record(
         self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], *, is_lost: bool
     ) -> None:
+        """Submit the withdrawn and offset totals to each registration in which they differ.
+
+        `is_old_dispute` marks a dispute from before the business rules could record chargebacks. The
+        organizer may have entered it as a manual refund, which must not count twice.
+        """
         payment = draft.value
-        recorded_minor = sum(map(_refunded_by_hand_minor, holdings.values())) if payment.is_old_dispute else 0
-        withdrawn_minor = max(0, payment.withdrawn_minor - recorded_minor)
+        manually_refunded_minor = (
+            sum(map(_refunded_by_hand_minor, holdings.values())) if payment.is_old_dispute else 0
+        )
+        withdrawn_minor = max(0, payment.withdrawn_minor - manually_refunded_minor)
         offsets = _offsets(withdrawn_minor, holdings, is_lost=is_lost)
         for registration_id, holding in holdings.items():
             dispute = _dispute_of(holding)
@@ -83,9 +91,9 @@ class Disputes:
                 offsets[registration_id],
             )
             if totals != (dispute.withdrawn_minor, dispute.offset_minor):
-                name = f"dispute/{registration_id}/{holding.registration.version}/{totals}"
+                command_key = f"dispute/{registration_id}/{holding.registration.version}/{totals}"
                 decided = await self._submit(
-                    draft, RecordDispute(registration_id, draft.id, *totals, is_lost), name
+                    draft, RecordDispute(registration_id, draft.id, *totals, is_lost), command_key
                 )
                 if decided is None:
                     raise Unavailable("the chargeback is not recorded yet")
@@ -96,14 +104,16 @@ def _offsets(withdrawn_minor: int, holdings: Mapping[str, Holding], *, is_lost: 
     """Allocate a chargeback to registrations: first to existing offsets, then to refundable money, and, if
     the dispute is lost, to the money that pays for tickets.
     """
-    offset, refundable, paying = [], [], []
+    existing_offsets, refundable, paid_for_tickets = [], [], []
     for registration_id, holding in holdings.items():
         refundable_minor = holding.line.owed_minor + holding.line.undecided_minor
-        offset.append((registration_id, _dispute_of(holding).offset_minor))
+        existing_offsets.append((registration_id, _dispute_of(holding).offset_minor))
         refundable.append((registration_id, refundable_minor))
-        paying.append((registration_id, holding.unsent_minor - refundable_minor if is_lost else 0))
+        paid_for_tickets.append((registration_id, holding.unsent_minor - refundable_minor if is_lost else 0))
     offsets = Counter[str]()
-    for registration_id, part_minor in in_turn(withdrawn_minor, [*offset, *refundable, *paying]):
+    for registration_id, part_minor in in_turn(
+        withdrawn_minor, [*existing_offsets, *refundable, *paid_for_tickets]
+    ):
         offsets[registration_id] += part_minor
     return offsets
 

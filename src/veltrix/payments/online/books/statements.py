@@ -63,7 +63,7 @@ class _Progress(msgspec.Struct):
     is_balanced: bool = False
     """Whether the stored rows add up to the balances of the previous reading."""
     is_searched: bool = False
-    """Whether payments from older releases were checked for test payments."""
+    """Whether the one-time search for test payments among payments without a stored mode is done."""
 
 
 class ProviderStatements:
@@ -87,7 +87,9 @@ class ProviderStatements:
         self.work = DueWork(WorkKind.STATEMENT, self._progress, self._step, retries)
 
     async def add_payment(self, record: Record[PaymentRecord], status: ProviderPayment) -> None:
-        """Store the transactions that came with a paid payment, so that its fees need no statement."""
+        """Store the transactions in a paid payment's status, so that its fees are known before the next
+        reading.
+        """
         organizer, account_id, now_ms = (
             record.document.organizer,
             record.value.account_id,
@@ -107,16 +109,16 @@ class ProviderStatements:
             await self._accounts.check_permissions(organizer)
 
     async def reverse(self, payment: Record[PaymentRecord]) -> None:
-        """Cancel the rows of a test payment by opposite rows of today."""
+        """Cancel the rows of a test payment by appending rows with the opposite amounts, dated today."""
         organizer, now_ms, reversals = payment.document.organizer, self._clock.now_ms(), []
         async for record in self.rows.records.scan(organizer):
-            row, item = record.value, record.value.movement
-            if item.payment == payment.id and not item.id.endswith(_REVERSED):
+            row, movement = record.value, record.value.movement
+            if movement.payment == payment.id and not movement.id.endswith(_REVERSED):
                 opposite = replace(
-                    item,
-                    id=item.id + _REVERSED,
-                    amount_minor=-item.amount_minor,
-                    fee_minor=-item.fee_minor,
+                    movement,
+                    id=movement.id + _REVERSED,
+                    amount_minor=-movement.amount_minor,
+                    fee_minor=-movement.fee_minor,
                     at_ms=now_ms,
                 )
                 reversals.append(await self._row(row.account_id, opposite, row.event))
@@ -157,7 +159,7 @@ class ProviderStatements:
         return record
 
     async def _poll_suspected_tests(self, organizer: str) -> None:
-        """Schedule a poll of the payments from earlier releases that may have been tests."""
+        """Schedule a poll of the paid payments that have no stored mode (live or test) and may be tests."""
         account, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
         async for record in self._payments.scan(organizer):
             payment = record.value
@@ -193,26 +195,26 @@ class ProviderStatements:
         )
 
     async def _read_page(self, organizer: str, account_id: str, progress: _Progress) -> None:
-        current = await self._accounts.of(organizer)
-        if current is None or (stored := current.by_id.get(account_id)) is None:
+        current_account = await self._accounts.of(organizer)
+        if current_account is None or (stored_account := current_account.by_id.get(account_id)) is None:
             raise Rejected("the account was removed")
 
         async def throttled(_request: str, send: Send) -> tuple[int, bytes]:
             await self._throttle(organizer)
             return await send()
 
-        provider, account = (
-            self._accounts.providers[stored.provider].intercepted(throttled),
-            stored.credentials,
+        provider, credentials = (
+            self._accounts.providers[stored_account.provider].intercepted(throttled),
+            stored_account.credentials,
         )
         if not progress.after:
             progress.current, progress.listed = (
-                _Reading(self._clock.now_ms(), await provider.balances(account)),
+                _Reading(self._clock.now_ms(), await provider.balances(credentials)),
                 {},
             )
-        page = await provider.transactions(account, progress.since_ms, progress.after)
+        page = await provider.transactions(credentials, progress.since_ms, progress.after)
         if not progress.after:
-            if await provider.balances(account) != progress.current.balances:
+            if await provider.balances(credentials) != progress.current.balances:
                 raise Unavailable("money moved while the statement was read")
             if page.items:
                 progress.current.newest, progress.current.newest_ms = page.items[0].id, page.items[0].at_ms
@@ -240,24 +242,31 @@ class ProviderStatements:
         Until both agree, each reading sums all stored rows.
         """
         reading = progress.current
-        unlisted = Counter(reading.balances)
+        differences = Counter(reading.balances)
         if progress.is_balanced:
-            unlisted.subtract(progress.previous.balances)
-            unlisted.subtract(progress.listed)
+            differences.subtract(progress.previous.balances)
+            differences.subtract(progress.listed)
         else:
             async for record in self.rows.records.scan(organizer):
                 row = record.value
                 is_included = row.recorded_ms <= reading.at_ms or row.movement.at_ms <= reading.newest_ms
                 if row.account_id == account_id and is_included:
-                    unlisted[row.movement.currency] -= row.movement.net_minor
-        progress.is_balanced = not any(unlisted.values())
+                    differences[row.movement.currency] -= row.movement.net_minor
+        progress.is_balanced = not any(differences.values())
         # The first reading's adjustment is the opening balance, so it is dated at the start.
         at_ms = reading.at_ms if progress.previous.at_ms else progress.since_ms
-        for currency, amount_minor in unlisted.items():
+        for currency, amount_minor in differences.items():
             if amount_minor:
-                name = f"{account_id}-{currency}-{progress.since_ms}"
-                movement = Movement(name, MovementKind.OTHER, amount_minor, 0, currency, at_ms)
-                row = await self._row(account_id, movement, "", progress.zone)
+                adjustment_id = f"{account_id}-{currency}-{progress.since_ms}"
+                movement = Movement(
+                    adjustment_id,
+                    MovementKind.OTHER,
+                    amount_minor,
+                    fee_minor=0,
+                    currency=currency,
+                    at_ms=at_ms,
+                )
+                row = await self._row(account_id, movement, event="", zone=progress.zone)
                 await self.rows.append(organizer, [msgspec.structs.replace(row, is_adjustment=True)])
 
     async def _row(self, account_id: str, movement: Movement, event: str, zone: str = "UTC") -> ProviderRow:

@@ -187,11 +187,12 @@ class AccountChecks:
 
 
 def _step_out(step: Step, provider: str, language: str) -> CheckStepOut:
-    words, (kind, _, method) = texts(language, "console"), step.name.partition("/")
+    translations, (kind, _, method) = texts(language, "console"), step.name.partition("/")
     title = (
-        words["payment_account"]["method_names"].get(method, method) or words["account_check"]["steps"][kind]
+        translations["payment_account"]["method_names"].get(method, method)
+        or translations["account_check"]["steps"][kind]
     )
-    advice = step.reason and words["account_check"]["advice"][step.reason].format(
+    advice = step.reason and translations["account_check"]["advice"][step.reason].format(
         provider=provider.capitalize(), permissions=_STRIPE_PERMISSIONS.get(kind)
     )
     return CheckStepOut(step.name, title, step.state, step.reason, advice, step.detail, step.url)

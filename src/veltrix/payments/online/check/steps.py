@@ -33,7 +33,7 @@ from veltrix.ports.payment_setup import ONLY_CURRENCY, Permission
 
 _Action = Callable[[], Awaitable[object]]
 CHECK_PAYMENT: Final = "chk_"
-"""The id prefix of a check's payments. Accounting and reconciliation treat them as another shop's."""
+"""The id prefix of a check's payments. Accounting and reconciliation treat them as not made by Veltrix."""
 
 
 class CheckState(StrEnum):
@@ -80,6 +80,8 @@ class Check(msgspec.Struct):
 
 
 class _NotPassed(Exception):
+    """Raised by a step that has failed, has to wait, or cannot be tested."""
+
     def __init__(
         self, reason: str, state: CheckState = CheckState.FAILED, detail: str = "", url: str = ""
     ) -> None:
@@ -115,11 +117,11 @@ class CheckRun:
         await self.advance()
 
     async def advance(self) -> None:
-        """Go on with the test payments, until a step waits or a payment fails."""
+        """Run the steps that need test payments, until a step has to wait or the first payment fails."""
         if not self._account.test:
             return
         for name, action in (
-            ("test_payment", partial(self._require_paid, "refunded", "pay")),
+            ("test_payment", partial(self._require_paid, "refunded", instruction="pay")),
             ("test_refund", self._check_refund),
             ("test_dispute", self._check_dispute),
             ("test_webhook", self._check_webhook_delivery),
@@ -154,19 +156,19 @@ class CheckRun:
         return "method" if step.startswith("method/") else "unexpected"
 
     async def _check_permission(self, permission: Permission) -> None:
-        """Probe a permission, and decode the lists that need it."""
-        provider, key, check = self._provider, self._key, self._check
-        await provider.probe(key, permission)
+        """Probe a permission, and check that the responses of the endpoints that need it can be parsed."""
+        provider, credentials, check = self._provider, self._key, self._check
+        await provider.probe(credentials, permission)
         if permission is Permission.CHECKOUTS:
-            await provider.payments(key, self._now_ms - limits.DAY_MS, self._now_ms)
+            await provider.payments(credentials, self._now_ms - limits.DAY_MS, self._now_ms)
         elif permission is Permission.BALANCE:
-            check.balances = await provider.balances(key)
-            page = await provider.transactions(key, self._now_ms - limits.DAY_MS)
+            check.balances = await provider.balances(credentials)
+            page = await provider.transactions(credentials, self._now_ms - limits.DAY_MS)
             check.newest = page.items[0].id if page.items else ""
         elif permission is Permission.PAYOUTS:
-            for payout in (await provider.payouts(key)).items[:1]:
-                if (await provider.payout(key, payout.id)).is_itemized:
-                    await provider.movements(key, payout.id)
+            for payout in (await provider.payouts(credentials)).items[:1]:
+                if (await provider.payout(credentials, payout.id)).is_itemized:
+                    await provider.movements(credentials, payout.id)
 
     async def _check_webhook(self) -> None:
         account = self._account
@@ -231,7 +233,12 @@ class CheckRun:
         payment, check = await self._require_paid("refunded"), self._check
         price_minor = trial_price_minor(check.currency)
         order = RefundOrder(
-            f"{check.id}-refund", 1, f"{check.id}-refunded", payment.reference, price_minor, check.currency
+            f"{check.id}-refund",
+            attempt=1,
+            payment=f"{check.id}-refunded",
+            reference=payment.reference,
+            amount_minor=price_minor,
+            currency=check.currency,
         )
         await self._provider.refund(self._key, order)
         refunds = await self._provider.refunds(self._key, payment.reference, check.currency)
@@ -244,7 +251,7 @@ class CheckRun:
             raise _NotPassed("unexpected", detail=", ".join(refund.detail for refund in refunds))
 
     async def _check_dispute(self) -> None:
-        payment = await self._require_paid("disputed", "pay_disputed")
+        payment = await self._require_paid("disputed", instruction="pay_disputed")
         if payment.test_url and not payment.disputed:
             raise _NotPassed("charge_back", CheckState.WAITING, url=payment.test_url)
         if not payment.withdrawn_minor:
@@ -256,16 +263,16 @@ class CheckRun:
 
     async def _check_balance(self) -> None:
         """Check that the new transactions include the test payment and add up to the new balance."""
-        check, after, payments = self._check, "", set[str]()
+        check, cursor, payments = self._check, "", set[str]()
         unexplained = Counter(await self._provider.balances(self._key))
         unexplained.subtract(check.balances)
         for _ in range(limits.PAYOUT_PAGES_MAX):
-            page = await self._provider.transactions(self._key, check.started_ms - limits.DAY_MS, after)
-            new = list(takewhile(lambda movement: movement.id != check.newest, page.items))
-            for movement in new:
+            page = await self._provider.transactions(self._key, check.started_ms - limits.DAY_MS, cursor)
+            new_movements = list(takewhile(lambda movement: movement.id != check.newest, page.items))
+            for movement in new_movements:
                 unexplained[movement.currency] -= movement.net_minor
                 payments.add(movement.payment)
-            if new != page.items or not (after := page.after):
+            if new_movements != page.items or not (cursor := page.after):
                 break
         if any(unexplained.values()) or f"{check.id}-refunded" not in payments:
             raise self._wait_or_fail("unbalanced")
