@@ -195,12 +195,12 @@ class Scenario:
         self.event = await platform.open_event(
             pools=[{"key": "main", "capacity": 90}], form=questions, passing_on=True
         )
-        seats = [
+        guest_tickets = [
             {"category": "std", "attendee": {"name": name, "email": f"{name}@example.org"},
              "answers": {"diet": name}}
             for name in (GUEST, OTHER_GUEST)
         ]  # fmt: skip
-        body = person(CONTACT, metadata={"from": CONTACT}) | {"seats": [{"category": "std"}, *seats]}
+        body = person(CONTACT, metadata={"from": CONTACT}) | {"seats": [{"category": "std"}, *guest_tickets]}
         created = (await platform.register(self.event, body, prefer="wait=10")).json()
         self.link, self.ref = created["link"], created["registration"]["id"]
         ticket_code_params = {
@@ -443,28 +443,28 @@ async def test_every_route_enforces_its_declared_access_and_leaks_no_names(creat
         violations = []
         for operation in operations(platform):
             response = await call_operation(platform, visitor, operation)
-            allowed, refused = visitor.is_allowed(operation), is_access_denied(response)
+            should_allow, was_denied = visitor.is_allowed(operation), is_access_denied(response)
             if operation.name in ("seatsRegistration", "companionForm") and create_visitor in (
                 contact,
                 contact_after_ticket_transfer,
                 cancelled_contact,
                 erased_contact,
             ):
-                allowed = False  # they have no invitation
+                should_allow = False  # they have no invitation
             if (
-                allowed == refused
+                should_allow == was_denied
                 and operation.name not in RIGHTS_CHANGING_OPERATIONS
                 and response.status_code not in (404, 410)
             ):
                 violations.append(
                     (
                         operation.name,
-                        "should be allowed" if allowed else "should be denied",
+                        "should be allowed" if should_allow else "should be denied",
                         response.status_code,
                     )
                 )
             response_text = response.text + json.dumps(dict(response.headers))
-            seen = {name for name in (*PEOPLE, NOTE) if name.lower() in response_text.lower()}
-            if seen - visitor.visible_names:
-                violations.append((operation.name, "shows", sorted(seen - visitor.visible_names)))
+            shown_names = {name for name in (*PEOPLE, NOTE) if name.lower() in response_text.lower()}
+            if shown_names - visitor.visible_names:
+                violations.append((operation.name, "shows", sorted(shown_names - visitor.visible_names)))
         assert not violations, "\n".join(map(str, violations))

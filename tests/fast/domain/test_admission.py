@@ -114,8 +114,8 @@ class Festival:
     def granted_tickets(self, order):
         """Return the ticket type and price of each ticket or add-on that occupies capacity."""
         stored = self.stored(order)
-        seats = stored.seats if stored and stored.status in SEATED else ()
-        return [(seat.category, seat.price_minor) for seat in seats if seat.has_place]
+        tickets = stored.seats if stored and stored.status in SEATED else ()
+        return [(ticket.category, ticket.price_minor) for ticket in tickets if ticket.has_place]
 
 
 def nothing_happens(festival):
@@ -155,7 +155,7 @@ def by_added_ticket(tickets, meanwhile, **settings):
 
 
 def by_waitlist(tickets, meanwhile, **settings):
-    festival = Festival(2, **settings)
+    festival = Festival(capacity=2, **settings)
     holder, order = festival.order("all", "all"), festival.order(*tickets)
     meanwhile(festival)
     festival.submit(commands.Cancel(holder))
@@ -222,7 +222,7 @@ def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_
 
 def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
     """The party lapses through time alone, without any seat becoming free."""
-    festival = Festival(2, waitlist=Waitlist(1))
+    festival = Festival(capacity=2, waitlist=Waitlist(1))
     festival.order("all")
     waiting = festival.order("first", "first")
     assert not festival.granted_tickets(festival.order("all"))
@@ -233,7 +233,7 @@ def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
 
 def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
     """One decision handles a limited number of waiting orders, and sets `more` if others remain."""
-    festival = Festival(1, waitlist=Waitlist(2 * limits.PROMOTIONS_PER_DECISION))
+    festival = Festival(capacity=1, waitlist=Waitlist(2 * limits.PROMOTIONS_PER_DECISION))
     for _ in range(limits.PROMOTIONS_PER_DECISION + 2):
         festival.order("first")
     first_day_passes(festival)
@@ -348,7 +348,7 @@ def test_late_joiners_get_their_quantity_discount(admit):
 def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_own_days():
     """The price rises while the order waits. Later, a missed day and a bought day are cancelled."""
     code = AccessCode("friend", discount=Discount(DiscountKind.AMOUNT, value=1000), locks=False)
-    festival = Festival(1, prorated=True, access_codes=(code,), codes_by_category=True)
+    festival = Festival(capacity=1, prorated=True, access_codes=(code,), codes_by_category=True)
     holder, order = festival.order("all"), festival.order("all", access_code="friend")
     event = festival.state.event
     raised = (replace(event.spec.categories[0], price_minor=12_000), *event.spec.categories[1:])
@@ -400,7 +400,7 @@ def test_amounts_entered_by_the_organizer_override_proration_and_discounts(price
         order = festival.order(
             "all", "all", actor=Actor.ORGANIZER, arrangement=Arrangement.PAID_ELSEWHERE, **amounts
         )
-        assert sum(seat.covered_minor for seat in festival.stored(order).seats) == sum(prices)
+        assert sum(ticket.covered_minor for ticket in festival.stored(order).seats) == sum(prices)
         assert festival.stored(order).total_minor() == 0
 
 
@@ -438,7 +438,7 @@ def random_command(random, festival):
 def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
     """Run 100 random commands, and return their facts and any invariant violations."""
     random, facts, violations, orders = Random(seed), [], [], {}
-    festival = Festival(5, rules, needs_approval=seed % 2 == 0, prorated=True)
+    festival = Festival(capacity=5, rules=rules, needs_approval=seed % 2 == 0, prorated=True)
     festival.set_date("04-19")
     for _ in range(100):
         festival.partition.advance_time(6 * 3600)
@@ -464,5 +464,7 @@ def test_random_commands_admit_no_lapsed_ticket_with_warm_or_empty_caches(full):
 def test_invariant_check_detects_the_known_bugs_of_rules_12(ending):
     """This proves that the random commands reach past and cancelled days."""
     assert any(
-        violation.endswith(ending) for seed in range(30) for violation in run_random_commands(seed, 12)[1]
+        violation.endswith(ending)
+        for seed in range(30)
+        for violation in run_random_commands(seed, rules=12)[1]
     )

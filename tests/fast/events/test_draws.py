@@ -98,7 +98,8 @@ async def test_draw_waits_for_an_overdue_beacon_until_the_organizer_gives_up():
             await platform.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")
         ).status_code == 200
         progress = (await draw.finish()).draw
-        assert (progress.signature, progress.given_up_ms is not None) == (None, True)
+        assert progress.signature is None
+        assert progress.given_up_ms is not None
         assert progress.secret.encode() not in before
 
 
@@ -129,7 +130,8 @@ async def test_a_corrected_entry_counts_for_its_new_mailbox():
         entry, _ = await draw.enter("Ada"), await draw.enter("Bo")
         path = f"/v1/registrations/{entry['registration']['id']}"
         taken = await platform.organizer.patch(path, json={"contact": {"email": "bo+2@example.org"}})
-        assert (taken.status_code, "already_entered" in taken.text) == (409, True)
+        assert taken.status_code == 409
+        assert "already_entered" in taken.text
         for email in "ada+2@example.org", "cy@example.org":
             corrected = (await platform.organizer.patch(path, json={"contact": {"email": email}})).json()
             assert corrected["registration"]["status"] == "unverified"

@@ -142,7 +142,8 @@ async def test_custom_template_includes_the_link_in_its_ticket_list():
         assert (await harness.platform.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
         await register_and_get_link(harness, "Ada")
         (mail,) = (await new_mails(harness))["ada"]
-        assert (mail.message["subject"], JOIN_URL in mail.text) == ("Welcome", True)
+        assert mail.message["subject"] == "Welcome"
+        assert JOIN_URL in mail.text
 
 
 @pytest.mark.parametrize(

@@ -199,7 +199,8 @@ async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_a
         assert "A: 1w 2c 3 _ 4 5c 6w\nB: 1 2c 3w" in (await theatre.event())["hall"]
         for rows in ("C", "?"):
             page = await theatre.submit("seating/rows", ROWS_FORM | {"rows": rows})
-            assert ('id="rows-error"' in page, "in line" in page) == (True, False)
+            assert 'id="rows-error"' in page
+            assert "in line" not in page
         assert 'id="section-error"' in await theatre.submit(
             "seating/rows", ROWS_FORM | {"section": "x" * 200}
         )
@@ -215,7 +216,8 @@ async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
             assert len(response.json()["items"]) == count, text
         dialog = f"{order}?open=spots"
         page = await theatre.submit(dialog, {"redraw": "spots", "hall_part": "Gallery A\N{EN DASH}C"})
-        assert ('"Gallery/A/1"' in page, '"/A/1"' in page) == (True, False)
+        assert '"Gallery/A/1"' in page
+        assert '"/A/1"' not in page
         await theatre.submit(dialog, {"action": "spots", "spot.1": "Gallery/A/1"})
         # Two sections of 18 seats, less one row.
         assert "Seating plan · 30" in await theatre.edit("remove", "B")
@@ -227,7 +229,8 @@ async def test_companion_seat_is_sold_with_its_wheelchair_space_and_cannot_be_re
         await theatre.set_price_area("A: 1-2", "Wheelchair", "wheelchair")
         await theatre.platform.register(theatre.id, person("Bo") | {"seats": [{"category": "wheelchair-2"}]})
         page = await theatre.edit("remove", "A: 2")
-        assert ("which is booked" in page, page.count("is-sold")) == (True, 2)
+        assert "which is booked" in page
+        assert page.count("is-sold") == 2
 
 
 async def test_buyers_see_the_rows_of_each_ticket_type():

@@ -256,8 +256,8 @@ async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
         assert (await get_event(platform, event))["version"] == 1
         page = await ada.send(text_fields(page) | {"t1.least": "10"})
         prices = [
-            (category["price"]["amount_minor"], category["minimum_minor"])
-            for category in (await get_event(platform, event))["categories"]
+            (ticket_type["price"]["amount_minor"], ticket_type["minimum_minor"])
+            for ticket_type in (await get_event(platform, event))["categories"]
         ]
         assert prices == [(0, None), (1500, None), (2000, 1000)]
         assert "€15 for the first 50" in page
@@ -282,7 +282,7 @@ async def test_the_menu_of_a_row_moves_and_deletes_it():
             return await ada.send({"action": action, "row": row})
 
         await press("up", "t-speaker")
-        keys = [category["key"] for category in (await get_event(platform, event))["categories"]]
+        keys = [ticket_type["key"] for ticket_type in (await get_event(platform, event))["categories"]]
         assert keys == ["speaker", "early", "regular", "rust"]
         assert "Speaker · This is still needed by “speakers”" in await press("delete", "t-speaker")
         await press("delete", "b-speakers")
@@ -328,7 +328,9 @@ async def test_code_added_to_a_series_applies_to_its_occurrences():
         assert ">FRIENDS<" in await ada.open(f"/console/events/{series}/tickets")
         dates = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"]
         codes = [(await get_event(platform, date["event"]))["access_codes"] for date in dates[:3]]
-        assert [[code["code"] for code in of_date] for of_date in codes] == [["FRIENDS"]] * 3
+        assert [[code["code"] for code in occurrence_codes] for occurrence_codes in codes] == [
+            ["FRIENDS"]
+        ] * 3
 
 
 async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate():
@@ -336,7 +338,9 @@ async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate
         event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
 
         async def rates() -> list[float]:
-            return [category["tax_percent"] for category in (await get_event(platform, event))["categories"]]
+            return [
+                ticket_type["tax_percent"] for ticket_type in (await get_event(platform, event))["categories"]
+            ]
 
         await submit_form(
             platform, ada, event, t1__price="5", t2__title="Student", t2__price="9", x0__tax="7"
@@ -364,7 +368,10 @@ async def test_concurrent_edits_are_merged_unless_they_conflict():
         await ada.send({"t0.price": "210", "t0.summary": "Both days"}, path)
         await bo.send({"t1.title": "Speakers"}, path)
         assert bo.page.url.query == b"done=merged"
-        saved = {category["key"]: category for category in (await get_event(platform, event))["categories"]}
+        saved = {
+            ticket_type["key"]: ticket_type
+            for ticket_type in (await get_event(platform, event))["categories"]
+        }
         assert (saved["regular"]["price"]["amount_minor"], saved["speaker"]["title"]["values"]["en"]) == (
             21000,
             "Speakers",
@@ -387,9 +394,9 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
         page = await submit_form(platform, ada, event, p0__seats="0")
         assert "give at least 1" in page
         page = await ada.open(f"/console/events/{event}/tickets")
-        ending = re.search(r'href="([^"]+/tickets/regular/end)"', page)
-        assert ending
-        assert "Cancel it for everybody" in await ada.open(ending[1])
+        end_sale_link = re.search(r'href="([^"]+/tickets/regular/end)"', page)
+        assert end_sale_link
+        assert "Cancel it for everybody" in await ada.open(end_sale_link[1])
         await submit_form(platform, ada, event, t0__off="1")
         assert ada.confirmation.startswith("Require a code to register?")  # speakers have one
         assert (await platform.register(event, person("Eve", category="regular"))).status_code == 409
@@ -402,7 +409,7 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
         assert "is still needed by “speakers”" in page
         await submit_form(platform, ada, draft, t1__gone="1", b0__gone="1")
         saved = await get_event(platform, draft)
-        assert ([category["key"] for category in saved["categories"]], saved["code_batches"]) == (
+        assert ([ticket_type["key"] for ticket_type in saved["categories"]], saved["code_batches"]) == (
             ["early", "regular", "rust"],
             [],
         )
@@ -427,7 +434,11 @@ async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
         event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         await submit_form(platform, ada, event, t0__s1__until="2031-04-01", t0__s1__price="179")
         saved = await get_event(platform, event)
-        (step,) = (category for category in saved["categories"] if category["price"]["amount_minor"] == 17900)
+        (step,) = (
+            ticket_type
+            for ticket_type in saved["categories"]
+            if ticket_type["price"]["amount_minor"] == 17900
+        )
         assert (step["after"], step["pools"], step["title"]["values"]) == (
             "early",
             ["hall"],
@@ -435,7 +446,7 @@ async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
         )
         assert step["key"] in saved["check_in_lists"][0]["categories"]
         assert step["key"] in next(
-            category["addon_to"] for category in saved["categories"] if category["key"] == "rust"
+            ticket_type["addon_to"] for ticket_type in saved["categories"] if ticket_type["key"] == "rust"
         )
 
 
@@ -528,8 +539,8 @@ async def test_part_of_a_price_can_have_its_own_tax_rate():
         first, last = (await get_event(platform, event))["categories"]
         parts = [
             [part["amount_minor"], part["tax_percent"]]
-            for category in (first, last)
-            for part in category["tax_parts"]
+            for ticket_type in (first, last)
+            for part in ticket_type["tax_parts"]
         ]
         assert parts == [[1000, 7], [3000, 7]]
         assert last["worth_minor"] == 4000

@@ -48,7 +48,7 @@ class RandomWalk:
         # Start 33 days before the event, shortly before the full refund period ends at 30 days.
         self.partition.now_ms = self.partition.event(self.events[0]).spec.starts_ms() - 33 * 86_400_000
         self.ids, self.cash, self.payers = [], 0, {}
-        self.old_payments = set()  # old rules did not record who had paid for a transferred ticket
+        self.old_payments = set()  # rules version 10 did not record a transferred ticket's payer
 
     @property
     def uses_newest_rules(self):
@@ -106,15 +106,15 @@ class RandomWalk:
 
     def change(self, registration):
         random, registration_id = self.random, registration.id
-        seat, person = random.choice(registration.seats).number, f"person-{self.partition.asked}"
+        ticket_number, person = random.choice(registration.seats).number, f"person-{self.partition.asked}"
         transfer = commands.Transfer(
-            registration_id, person, dummy_payload("cmd_1"), random.choice([seat, None])
+            registration_id, person, dummy_payload("cmd_1"), random.choice([ticket_number, None])
         )
         command = random.choice(
             [
-                commands.Cancel(registration_id, random.choice([seat, seat, None])),
-                commands.Move(registration_id, seat, random.choice(TICKETS)),
-                commands.ChooseAddOn(registration_id, seat, random.choice(ADDONS)),
+                commands.Cancel(registration_id, random.choice([ticket_number, ticket_number, None])),
+                commands.Move(registration_id, ticket_number, random.choice(TICKETS)),
+                commands.ChooseAddOn(registration_id, ticket_number, random.choice(ADDONS)),
                 commands.ReturnMoney(registration_id, **random.choice([{}, {"keep": True}, {"percent": 15}])),
                 commands.ExpireHold(registration_id, registration.hold_number),
                 transfer,
@@ -177,35 +177,42 @@ class RandomWalk:
         """
         target = self.events[old.event == self.events[0]]
         tickets = old.tickets()
-        addons = [seat for seat in old.active_tickets() if seat.addon]
+        addons = [item for item in old.active_tickets() if item.addon]
         if not tickets or old.status not in ("held", "confirmed"):
             return
-        before, index = self.totals(), {ticket.number: position for position, ticket in enumerate(tickets)}
-        categories = tuple(ticket.category for ticket in tickets)
-        chosen = tuple(commands.ChosenAddOn(index[seat.addon.ticket], seat.category) for seat in addons)
+        before, position_by_number = (
+            self.totals(),
+            {ticket.number: position for position, ticket in enumerate(tickets)},
+        )
+        type_keys = tuple(ticket.category for ticket in tickets)
+        chosen_addons = tuple(
+            commands.ChosenAddOn(position_by_number[item.addon.ticket], item.category) for item in addons
+        )
         register = commands.Register(
-            old.person, old.box, categories, form_version=1, addons=chosen, order=order_of(old)
+            old.person, old.box, type_keys, form_version=1, addons=chosen_addons, order=order_of(old)
         )
         judgement = self.partition.submit(register, target)
         self.record_facts(judgement)
         if judgement.decision.refusal is not None:
             return
         new = self.partition.registration(judgement.decision.subject)
-        seats = tuple(seat.number for seat in (*tickets, *addons))
-        if not self.send(old, commands.LeaveOccurrence(old.id, old.person, new.id, seats), Actor.SYSTEM):
+        ticket_numbers = tuple(item.number for item in (*tickets, *addons))
+        if not self.send(
+            old, commands.LeaveOccurrence(old.id, old.person, new.id, ticket_numbers), Actor.SYSTEM
+        ):
             return
         account = self.partition.registration(old.id).account
-        seats = tuple(ticket.number for ticket in new.seats)
+        ticket_numbers = tuple(ticket.number for ticket in new.seats)
         join = commands.JoinOccurrence(
             new.id,
             new.person,
-            seats,
+            ticket_numbers,
             account.rebooked,
             confirm=True,
             test_payments=account.test_payments or UNSET,
         )
         assert self.send(new, join, Actor.SYSTEM)
-        all_seated = all(seat.has_place for seat in (*addons, *new.seats)) and new.status != "waitlisted"
+        all_seated = all(item.has_place for item in (*addons, *new.seats)) and new.status != "waitlisted"
         if all_seated and self.partition.event(old.event).status != "cancelled":
             assert self.totals() == before, "a rebooking changes no sum"
 
@@ -221,7 +228,7 @@ class RandomWalk:
 
 def run_walk(seed, pinned_steps, steps=150):
     """Run a random walk whose first `pinned_steps` steps use rules version 10."""
-    walk = RandomWalk(seed, 10)
+    walk = RandomWalk(seed, rules=10)
     for number in range(steps):
         if number == pinned_steps:
             walk.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)

@@ -66,33 +66,37 @@ def run_steps(tickets, steps, job_after):
     The order is paid in full before each step, unless a day was just cancelled. Pending refund jobs run after
     the steps whose indexes are in `job_after`, and after the last step.
     """
-    partition, pending = under_rules(), []
+    partition, pending_refund_days = under_rules(), []
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, *tickets))
     for number, step in enumerate(steps):
-        follows_day = number > 0 and steps[number - 1][0] == "cancel_day"
-        if not follows_day and (due_minor := statement(partition, order).due_minor):
+        follows_day_cancellation = number > 0 and steps[number - 1][0] == "cancel_day"
+        if not follows_day_cancellation and (due_minor := statement(partition, order).due_minor):
             partition.submit(RecordPayment(order.id, order.person, due_minor), event)
         partition.advance_time(1)
         # Repeat the ticket numbers so that every index from 0 to 2 is valid.
-        seats = [ticket.number for ticket in partition.registration(order.id).tickets()] * 3 or [0] * 3
+        ticket_numbers = [ticket.number for ticket in partition.registration(order.id).tickets()] * 3 or [
+            0
+        ] * 3
         match step:
             case "cancel_day", day if not partition.event(event).spec.day(day).cancelled:
                 assert partition.submit(CancelDay(day, refund=True), event).decision.refusal is None
-                pending.append(day)
+                pending_refund_days.append(day)
             case "move", index, key, actor:
-                partition.submit(Move(order.id, seats[index], key), event, actor=actor, holder=1)
+                partition.submit(Move(order.id, ticket_numbers[index], key), event, actor=actor, holder=1)
             case "add", key:
                 partition.submit(AddTicket(order.id, key), event)
             case "workshop", index:
-                partition.submit(ChooseAddOn(order.id, seats[index], "workshop"), event)
+                partition.submit(ChooseAddOn(order.id, ticket_numbers[index], "workshop"), event)
             case "cancel", index, actor:
-                partition.submit(Cancel(order.id, seats[index]), event, actor=actor, holder=1)
+                partition.submit(Cancel(order.id, ticket_numbers[index]), event, actor=actor, holder=1)
             case "transfer", index:
-                transfer = Transfer(order.id, f"friend{number}", dummy_payload(f"cmd_{number}"), seats[index])
+                transfer = Transfer(
+                    order.id, f"friend{number}", dummy_payload(f"cmd_{number}"), ticket_numbers[index]
+                )
                 partition.submit(transfer, event)
-        while pending and (number in job_after or number == len(steps) - 1):
-            partition.submit(RefundDay(order.id, pending.pop(0)), event, actor=Actor.SYSTEM)
+        while pending_refund_days and (number in job_after or number == len(steps) - 1):
+            partition.submit(RefundDay(order.id, pending_refund_days.pop(0)), event, actor=Actor.SYSTEM)
     prices, sums = [], []
     for registration in partition.state.events[event].registrations.values():
         check_account(partition.event(event), registration)
@@ -132,8 +136,8 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
     )
     assert [fact.reason for fact in cancelled.facts] == [DAY_REFUND, DAY_REFUND, None]
     # `own_seq` identifies the fact of the command itself, as opposed to the pending refunds.
-    own = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]
-    assert own.kind is FactKind.REGISTRATION_CANCELLED
+    cancellation_fact = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]
+    assert cancellation_fact.kind is FactKind.REGISTRATION_CANCELLED
     assert (refused.decision.refusal, refused.decision.own_seq) == (Refusal.UNKNOWN_SEAT, None)
     days = [fact.registration.payment.refunded_days for fact in refused.facts]
     assert days == [("day-4",), ("day-4", "day-2")]
@@ -142,11 +146,13 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
 
 def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
     """A `full` ticket costs 10,000 cents for five days, so each cancelled day deducts 2,000."""
-    for old in PRICES:
-        assert run_steps([old], [CANCEL_DAY_4, CHANGE_TO_FULL], {0})[0] == [("full", 8_000)]
-        assert run_steps([old], [CANCEL_DAY_4, CHANGE_TO_FULL, ("cancel_day", "day-2")], {0})[0] == [
-            ("full", 6_000)
+    for initial_type in PRICES:
+        assert run_steps([initial_type], [CANCEL_DAY_4, CHANGE_TO_FULL], job_after={0})[0] == [
+            ("full", 8_000)
         ]
+        assert run_steps(
+            [initial_type], [CANCEL_DAY_4, CHANGE_TO_FULL, ("cancel_day", "day-2")], job_after={0}
+        )[0] == [("full", 6_000)]
 
 
 @given(first=TICKETS, second=TICKETS, adds=st.booleans())

@@ -260,7 +260,7 @@ def test_automatic_correction_after_a_transfer_is_not_sent_to_the_new_holder(
 
 def test_price_reduction_sends_a_mail_only_if_there_is_an_invoice(partition: Partition, event: str):
     """The online refund may follow days later, and has its own mail."""
-    for count in (0, 1):
+    for invoice_count in (0, 1):
         registration = partition.registration(partition.registered(event, "std"))
         partition.submit(
             commands.RecordPayment(
@@ -268,11 +268,11 @@ def test_price_reduction_sends_a_mail_only_if_there_is_an_invoice(partition: Par
             ),
             event,
         )
-        if count:
+        if invoice_count:
             issue_invoice(partition, registration)
         lowered = partition.submit(commands.ReturnMoney(registration.id, percent=10), event)
         notice_kinds = [addressee.kind for fact in lowered.facts for addressee in addressees(fact)]
-        assert notice_kinds == [NoticeKind.INVOICE] * count
+        assert notice_kinds == [NoticeKind.INVOICE] * invoice_count
 
 
 @pytest.mark.parametrize("paid_first", [True, False])
@@ -372,27 +372,27 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
     registration = partition.registration(partition.registered(event, "std"))
     record_payment(partition, registration, 14_900)
     issue_invoice(partition, registration)
-    buyer, other_box = order_of(registration), dummy_payload("cmd_" + "9" * 32)
+    buyer_order, holder_payload = order_of(registration), dummy_payload("cmd_" + "9" * 32)
     partition.submit(commands.Transfer(registration.id, "b" * 32, dummy_payload("cmd_" + "8" * 32)), event)
-    holder = order_of(partition.registration(registration.id))
+    holder_order = order_of(partition.registration(registration.id))
 
-    def request_invoice(order: str, version: int) -> Refusal | None:
-        body = commands.IssueInvoice(registration.id, "HC27-", "en", other_box, order=order)
-        return partition.submit(body, event, actor=Actor.REGISTRANT, holder=version).decision.refusal
+    def request_invoice(order: str, holder_version: int) -> Refusal | None:
+        body = commands.IssueInvoice(registration.id, "HC27-", "en", holder_payload, order=order)
+        return partition.submit(body, event, actor=Actor.REGISTRANT, holder=holder_version).decision.refusal
 
-    assert request_invoice(holder, 2) is Refusal.NOT_ACTIVE
-    assert request_invoice(buyer, 2) is Refusal.ORGANIZER_MUST_CHANGE
+    assert request_invoice(holder_order, holder_version=2) is Refusal.NOT_ACTIVE
+    assert request_invoice(buyer_order, holder_version=2) is Refusal.ORGANIZER_MUST_CHANGE
     partition.submit(commands.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
-    assert request_invoice(holder, 1) is Refusal.LINK_REPLACED
-    assert request_invoice(holder, 2) is None
+    assert request_invoice(holder_order, holder_version=1) is Refusal.LINK_REPLACED
+    assert request_invoice(holder_order, holder_version=2) is None
     partition.submit(commands.Cancel(registration.id), event)
     partition.submit(commands.ReturnMoney(registration.id), event)
     after = partition.registration(registration.id)
-    for order, total_minor, box in ((buyer, 14_900, BOX), (holder, 4_500, other_box)):
+    for order, total_minor, payload in ((buyer_order, 14_900, BOX), (holder_order, 4_500, holder_payload)):
         chain = [
             (entry.cancels, entry.total_minor(), box_of(after, entry)) for entry in invoices_of(after, order)
         ]
-        assert chain == [(UNSET, total_minor, box), (True, total_minor, box)]
+        assert chain == [(UNSET, total_minor, payload), (True, total_minor, payload)]
     assert [entry.number for entry in after.invoices] == [1, 2, 3, 4]
 
 
@@ -562,9 +562,11 @@ def test_waitlisted_order_is_invoiced_when_it_is_promoted(partition: Partition):
 
 
 def test_receipt_is_issued_only_after_full_payment(partition: Partition, event: str):
-    wish = replace(INVOICE_REQUEST, receipt=True)
+    receipt_request = replace(INVOICE_REQUEST, receipt=True)
     method = PaymentMethod.AT_DOOR
-    registration = partition.registration(partition.registered(event, "std", payment=method, invoice=wish))
+    registration = partition.registration(
+        partition.registered(event, "std", payment=method, invoice=receipt_request)
+    )
     assert registration.invoices is UNSET
     record_payment(partition, registration, 10_000)
     assert partition.registration(registration.id).invoices is UNSET

@@ -40,8 +40,10 @@ class Purchase:
             "seats_per_registration": 4,
         }
         self.event, self.other = (self.partition.create(event_spec(slug=slug, **terms)) for slug in "ab")
-        wish = InvoiceWish("A-", "en", BOX) if invoice else UNSET
-        command = commands.Register("ada", BOX, categories, form_version=1, payment=method, invoice=wish)
+        invoice_request = InvoiceWish("A-", "en", BOX) if invoice else UNSET
+        command = commands.Register(
+            "ada", BOX, categories, form_version=1, payment=method, invoice=invoice_request
+        )
         registration = registration_after(self.partition.submit(command, self.event))
         self.id, self.order = registration.id, order_of(registration)
 
@@ -90,10 +92,14 @@ class Purchase:
             old.person, BOX, self.categories, form_version=1, booking="bok_1", order=order_of(old)
         )
         new = registration_after(self.partition.submit(command, self.other))
-        old_seats, new_seats = (tuple(ticket.number for ticket in side.seats) for side in (old, new))
-        self.submit(commands.LeaveOccurrence(old.id, old.person, new.id, old_seats))
+        old_numbers, new_numbers = (
+            tuple(ticket.number for ticket in registration.seats) for registration in (old, new)
+        )
+        self.submit(commands.LeaveOccurrence(old.id, old.person, new.id, old_numbers))
         self.submit(
-            commands.JoinOccurrence(new.id, new.person, new_seats, self.get().account.rebooked, confirm=False)
+            commands.JoinOccurrence(
+                new.id, new.person, new_numbers, self.get().account.rebooked, confirm=False
+            )
         )
         return new.id
 
@@ -114,15 +120,17 @@ def test_late_balance_payment_reinstates_a_transferred_ticket_on_the_same_order(
 ):
     purchase = Purchase("vip", invoice=invoice)
     purchase.pay(3_000)
-    received = purchase.transfer(seat)
-    charges = purchase.charges(received)
-    purchase.expire(received)
-    assert payable_minor(purchase.get(received)) == 4_000
+    recipient_id = purchase.transfer(seat)
+    charges = purchase.charges(recipient_id)
+    purchase.expire(recipient_id)
+    assert payable_minor(purchase.get(recipient_id)) == 4_000
     for amount_minor in parts:
-        assert purchase.get(received).status is RegistrationStatus.EXPIRED
-        purchase.pay(amount_minor, *((order_of(purchase.get(received)), received) if by_holder else ()))
-    assert purchase.get(received).status is RegistrationStatus.CONFIRMED
-    assert (purchase.statement(received).balance_minor, purchase.charges(received)) == (0, charges)
+        assert purchase.get(recipient_id).status is RegistrationStatus.EXPIRED
+        purchase.pay(
+            amount_minor, *((order_of(purchase.get(recipient_id)), recipient_id) if by_holder else ())
+        )
+    assert purchase.get(recipient_id).status is RegistrationStatus.CONFIRMED
+    assert (purchase.statement(recipient_id).balance_minor, purchase.charges(recipient_id)) == (0, charges)
 
 
 @pytest.mark.parametrize(("categories", "seat"), [(("std", "vip"), 2), (("vip", "std"), 1)])
@@ -166,7 +174,7 @@ def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
     """The payment provider reports the payment only after the ticket transfer."""
     purchase = Purchase("std", "vip", invoice=True, method=PaymentMethod.ONLINE)
     purchase.submit(commands.OpenPayment(purchase.id, ONLINE_PAYMENT_ID))
-    received = purchase.transfer(2)
+    recipient_id = purchase.transfer(2)
     purchase.submit(
         commands.RecordPayment(
             purchase.id,
@@ -177,8 +185,8 @@ def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
             question=ONLINE_PAYMENT_ID,
         )
     )
-    assert purchase.charges(received) == [(purchase.order, 7_000)]
-    assert purchase.statement(received).due_minor == 0
+    assert purchase.charges(recipient_id) == [(purchase.order, 7_000)]
+    assert purchase.statement(recipient_id).due_minor == 0
 
 
 @pytest.mark.parametrize("paid_minor", [0, 3_000])

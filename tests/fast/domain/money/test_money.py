@@ -167,15 +167,15 @@ def test_unmatched_payment_silently_extends_the_hold(partition: Partition, event
     """If the payment turns out to be someone else's, the buyer is notified and has three more days."""
     held = registration_after(partition.register(event, "std"))
     question = commands.QuestionPayment(held.id, "q1")
-    (asked,) = partition.submit(question, event).facts
-    assert (asked.kind, asked.reason) == (FactKind.REGISTRATION_CHANGED, PAYMENT_QUESTION)
+    (flagged,) = partition.submit(question, event).facts
+    assert (flagged.kind, flagged.reason) == (FactKind.REGISTRATION_CHANGED, PAYMENT_QUESTION)
     assert partition.submit(question, event).facts == []
     partition.advance_time(14 * DAY_S)
     (extended,) = expire_hold(partition, held).facts
     assert (extended.kind, extended.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, PAYMENT_QUESTION)
-    assert addressees(asked) == addressees(extended) == []
-    (answered,) = partition.submit(replace(question, answered=True), event).facts
-    assert [addressee.kind for addressee in addressees(answered)] == [NoticeKind.HOLD_EXTENDED]
+    assert addressees(flagged) == addressees(extended) == []
+    (resolved,) = partition.submit(replace(question, answered=True), event).facts
+    assert [addressee.kind for addressee in addressees(resolved)] == [NoticeKind.HOLD_EXTENDED]
     assert partition.registration(held.id).hold_deadline_ms == partition.now_ms + 3 * DAY_S * 1000
     partition.advance_time(3 * DAY_S)
     assert kinds(expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
@@ -196,9 +196,9 @@ def test_accepting_an_underpayment_lowers_the_price_to_the_amount_paid(partition
     held = with_workshop(partition, event)
     after = registration_after(record_payment(partition, held, 34_900, accept_less=True))
     assert (after.status, after.total_minor()) == (CONFIRMED, 34_900)
-    short = registration_after(partition.register(event, "std"))
-    record_payment(partition, short, 29_000)
-    after = registration_after(record_payment(partition, short, 0, accept_less=True))
+    underpaid = registration_after(partition.register(event, "std"))
+    record_payment(partition, underpaid, 29_000)
+    after = registration_after(record_payment(partition, underpaid, 0, accept_less=True))
     assert (after.status, after.total_minor()) == (CONFIRMED, 29_000)
 
 

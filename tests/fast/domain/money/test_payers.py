@@ -145,7 +145,7 @@ def cancel_as_holder(partition, registration, seat=None):
 
 def test_addon_is_refunded_to_the_new_holder_who_bought_it(partition):
     registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition)))
-    assert automatic_refunds(partition, cancel_as_holder(partition, registration, -1)) == [0, 4_000]
+    assert automatic_refunds(partition, cancel_as_holder(partition, registration, seat=-1)) == [0, 4_000]
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
@@ -172,7 +172,7 @@ def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(par
     registration = buy_addon(
         partition, registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX), held.event))
     )
-    assert automatic_refunds(partition, cancel_as_holder(partition, registration, 1)) == [5_000, 0]
+    assert automatic_refunds(partition, cancel_as_holder(partition, registration, seat=1)) == [5_000, 0]
 
 
 def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
@@ -211,7 +211,7 @@ def test_holders_offline_payment_is_not_refunded_to_the_previous_holders_card(pa
     registration = buy_addon(
         partition, buy_and_transfer(partition, paid_conference(partition)), source=source
     )
-    registration = cancel_as_holder(partition, registration, -1)
+    registration = cancel_as_holder(partition, registration, seat=-1)
     assert automatic_refunds(partition, registration) == [0, 0]
     assert [line.owed_minor for line in statement(partition, registration).payments] == [0, 4_000]
 

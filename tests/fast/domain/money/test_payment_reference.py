@@ -36,7 +36,7 @@ TICKET_NUMBERS = st.integers(1, 2**31)
 
 def reference(number: int, event: str = EVENT) -> str:
     """Return the reference of a registration whose first ticket has this number."""
-    box = EncryptedPayload("key", "cmd", form_version=1, sealed=b"")
+    payload = EncryptedPayload("key", "cmd", form_version=1, sealed=b"")
     tickets = (
         Ticket(number, "std", price_minor=4900, currency="EUR"),
         Ticket(number + 1, "std", price_minor=4900, currency="EUR"),
@@ -48,7 +48,7 @@ def reference(number: int, event: str = EVENT) -> str:
             arrival=1,
             status=RegistrationStatus.HELD,
             person="p",
-            box=box,
+            box=payload,
             seats=tickets,
             decided_ms=0,
             changed_ms=0,
@@ -70,7 +70,7 @@ def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(numbe
 
 @given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
 def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
-    box = EncryptedPayload("key", "cmd", form_version=1, sealed=b"")
+    payload = EncryptedPayload("key", "cmd", form_version=1, sealed=b"")
     tickets = (Ticket(number, "std", price_minor=4900, currency="EUR"),)
     registration = Registration(
         "reg_" + "a" * 32,
@@ -78,13 +78,13 @@ def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
         arrival=1,
         status=RegistrationStatus.HELD,
         person="p",
-        box=box,
+        box=payload,
         seats=tickets,
         decided_ms=0,
         changed_ms=0,
     )
     registration.former_holders = tuple(
-        FormerHolder(f"ord_{index}", index + 1, "p", box) for index in range(transfers)
+        FormerHolder(f"ord_{index}", index + 1, "p", payload) for index in range(transfers)
     )
     references = payment_references(registration)
     assert (references[0], references[-1]) == (reference(number), payment_reference(registration))

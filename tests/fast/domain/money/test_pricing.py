@@ -1,6 +1,6 @@
 """Tests that the rules charge what was quoted, including across price steps (such as early bird).
 
-A price step is a ticket type that goes on sale `after` another. `category(key, *pools)` builds a ticket type
+A price step is a ticket type that goes on sale `after` another. `make_ticket_type(key, *pools)` builds one
 that takes a seat from each named capacity pool. The rules run in an in-memory `Partition`. Amounts (`_minor`)
 are in cents.
 """
@@ -47,7 +47,7 @@ def place_order(partition, event, tickets, shown_minor, code=None):
     keys = tuple(ticket.category for ticket in tickets)
     envelope.body = body = Register(f"person-{partition.asked}", dummy_payload(envelope.id), keys, 1, code)
     body.addons = tuple(
-        ChosenAddOn(seat, key) for seat, ticket in enumerate(tickets) for key in ticket.addons
+        ChosenAddOn(index, key) for index, ticket in enumerate(tickets) for key in ticket.addons
     )
     body.prices, body.max_total_minor = tuple(ticket.chosen_minor for ticket in tickets), shown_minor
     return partition.judge(envelope)
@@ -130,7 +130,9 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
         quoted = quote(spec, wanted, partition.now_ms, state.free_seats(), applied)
         tickets = [
             TicketChoice(
-                key, ticket.addons, None if spec.ticket_type(key).minimum_minor is None else ticket[2]
+                key,
+                ticket.addons,
+                None if spec.ticket_type(key).minimum_minor is None else ticket.chosen_minor,
             )
             for key, ticket in zip(quoted.seats, wanted, strict=True)
         ]

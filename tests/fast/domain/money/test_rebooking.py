@@ -83,9 +83,9 @@ class RebookingScenario:
         """Hold the same seats at the second occurrence, and leave the first."""
         old = self.get(self.old)
         addons = tuple(
-            commands.ChosenAddOn(seat=0, category=seat.category)
-            for seat in old.active_tickets()
-            if seat.addon
+            commands.ChosenAddOn(seat=0, category=ticket.category)
+            for ticket in old.active_tickets()
+            if ticket.addon
         )
         command = commands.Register(
             old.person, dummy_payload("cmd_new"), ("std",) * len(old.tickets()), 1,
@@ -112,7 +112,7 @@ class RebookingScenario:
 
     def seats(self, registration):
         """Return the numbers of the active tickets."""
-        return tuple(seat.number for seat in self.get(registration).active_tickets())
+        return tuple(ticket.number for ticket in self.get(registration).active_tickets())
 
     def statement(self, registration):
         stored = self.get(registration)
@@ -124,31 +124,31 @@ class RebookingScenario:
     ("steps", "expected"), [((RefundStep(hours=24, percent=50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
 )
 def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, steps, expected):
-    series = RebookingScenario(rules, refund_steps=steps)
-    series.pay(8_000)
-    series.cancel_seat(series.old, 2)
-    series.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    series.leave()
-    series.join()
-    old, new = series.statement(series.old), series.statement(series.new)
+    scenario = RebookingScenario(rules, refund_steps=steps)
+    scenario.pay(8_000)
+    scenario.cancel_seat(scenario.old, 2)
+    scenario.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    scenario.leave()
+    scenario.join()
+    old, new = scenario.statement(scenario.old), scenario.statement(scenario.new)
     assert (old.fee_minor, old.owed_minor, old.undecided_minor) == expected
     assert (new.total_minor, new.paid_minor, new.refundable_minor) == (4_000, 4_000, 0)
-    assert order_of(series.get(series.new)) == order_of(series.get(series.old))
+    assert order_of(scenario.get(scenario.new)) == order_of(scenario.get(scenario.old))
 
 
 @pytest.mark.parametrize("status", [RefundStatus.SENDING, RefundStatus.FAILED])
 def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
-    series = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
-    series.pay(8_000)
-    series.cancel_seat(series.old, 2)
-    series.refund(4_000, status)
-    series.leave()
-    series.join()
-    (line,) = series.statement(series.old).payments
+    scenario = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
+    scenario.pay(8_000)
+    scenario.cancel_seat(scenario.old, 2)
+    scenario.refund(4_000, status)
+    scenario.leave()
+    scenario.join()
+    (line,) = scenario.statement(scenario.old).payments
     assert (line.sending_minor, line.failed_minor) == (
         (4_000, 0) if status is RefundStatus.SENDING else (0, 4_000)
     )
-    assert series.statement(series.new).balance_minor == 0
+    assert scenario.statement(scenario.new).balance_minor == 0
 
 
 @pytest.mark.parametrize(
@@ -156,17 +156,17 @@ def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
     [(None, 8_000), (RefundStatus.FAILED, 8_000), (RefundStatus.SENDING, 0), (RefundStatus.SENT, 0)],
 )
 def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(status, moved_minor):
-    series = RebookingScenario()
-    series.pay(8_000)
-    series.partition.submit(commands.CancelEvent(), series.first)
-    series.submit(commands.ReturnMoney(series.old))
+    scenario = RebookingScenario()
+    scenario.pay(8_000)
+    scenario.partition.submit(commands.CancelEvent(), scenario.first)
+    scenario.submit(commands.ReturnMoney(scenario.old))
     if status is not None:
-        series.refund(8_000, status)
-    preview = if_rebooked(series.partition.event(series.first), series.get(series.old))
-    series.leave()
-    (fact,) = series.join(confirm=False).facts
+        scenario.refund(8_000, status)
+    preview = if_rebooked(scenario.partition.event(scenario.first), scenario.get(scenario.old))
+    scenario.leave()
+    (fact,) = scenario.join(confirm=False).facts
     assert sum(funds.amount_minor for funds in preview.funds) == moved_minor
-    assert (series.statement(series.old).owed_minor, series.statement(series.new).due_minor) == (
+    assert (scenario.statement(scenario.old).owed_minor, scenario.statement(scenario.new).due_minor) == (
         0,
         8_000 - moved_minor,
     )
@@ -177,39 +177,39 @@ def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(stat
 
 def test_each_ticket_and_addon_keeps_its_payer():
     """The meal that a new holder added is refunded to him, not to the buyer of the tickets."""
-    series = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
-    series.pay(8_000, "ada's card")
-    series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))
-    series.submit(commands.ChooseAddOn(series.old, seat=1, category="meal"))
-    series.pay(1_500, "bob's card")
-    series.leave()
-    series.join()
-    series.cancel_seat(series.new, 3)
+    scenario = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
+    scenario.pay(8_000, "ada's card")
+    scenario.submit(commands.Transfer(scenario.old, "bob", dummy_payload("cmd_bob")))
+    scenario.submit(commands.ChooseAddOn(scenario.old, seat=1, category="meal"))
+    scenario.pay(1_500, "bob's card")
+    scenario.leave()
+    scenario.join()
+    scenario.cancel_seat(scenario.new, 3)
     assert [
         (line.payment.reference, line.by_previous_holder, line.owed_minor)
-        for line in series.statement(series.new).payments
+        for line in scenario.statement(scenario.new).payments
     ] == [("ada's card", True, 0), ("bob's card", False, 1_500)]
 
 
 def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
     """Payments are reversed by the rebooking job of release 0.7.0, and by organizers after a mistake."""
-    series = RebookingScenario()
-    series.pay(8_000)
-    submit_as_buyer(series.partition, series.get(series.old), commands.Cancel(series.old))
-    assert series.statement(series.old).undecided_minor == 8_000
-    (fact,) = series.submit(
-        commands.ReversePayment(series.old, "ada", amount_minor=8_000, source=MoneySource.PROVIDER)
+    scenario = RebookingScenario()
+    scenario.pay(8_000)
+    submit_as_buyer(scenario.partition, scenario.get(scenario.old), commands.Cancel(scenario.old))
+    assert scenario.statement(scenario.old).undecided_minor == 8_000
+    (fact,) = scenario.submit(
+        commands.ReversePayment(scenario.old, "ada", amount_minor=8_000, source=MoneySource.PROVIDER)
     ).facts
     assert (fact.registration.account.charges, sum(row.amount_minor for row in fact.charges)) == ((), -8_000)
 
 
 def test_price_reduction_is_carried_over():
-    series = RebookingScenario()
-    series.pay(8_000)
-    series.submit(commands.ReturnMoney(series.old, percent=25))
-    series.leave()
-    series.join()
-    assert (series.statement(series.old).owed_minor, series.statement(series.new).total_minor) == (
+    scenario = RebookingScenario()
+    scenario.pay(8_000)
+    scenario.submit(commands.ReturnMoney(scenario.old, percent=25))
+    scenario.leave()
+    scenario.join()
+    assert (scenario.statement(scenario.old).owed_minor, scenario.statement(scenario.new).total_minor) == (
         2_000,
         6_000,
     )
@@ -217,28 +217,28 @@ def test_price_reduction_is_carried_over():
 
 @pytest.mark.parametrize("end", ["expiry", "cancelled event"])
 def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end):
-    series = RebookingScenario()
-    series.pay(8_000)
-    series.leave()
+    scenario = RebookingScenario()
+    scenario.pay(8_000)
+    scenario.leave()
     if end == "expiry":
-        series.partition.advance_time(24 * 3600)
-        assert series.submit(commands.ExpireHold(series.new, hold_number=1)).facts
+        scenario.partition.advance_time(24 * 3600)
+        assert scenario.submit(commands.ExpireHold(scenario.new, hold_number=1)).facts
     else:
-        series.partition.submit(commands.CancelEvent(), series.second)
-    is_confirmed = registration_after(series.join()).status is RegistrationStatus.CONFIRMED
-    assert (series.statement(series.new).paid_minor, is_confirmed) == (8_000, end == "expiry")
+        scenario.partition.submit(commands.CancelEvent(), scenario.second)
+    is_confirmed = registration_after(scenario.join()).status is RegistrationStatus.CONFIRMED
+    assert (scenario.statement(scenario.new).paid_minor, is_confirmed) == (8_000, end == "expiry")
 
 
 def test_leaving_requires_the_current_holder_and_succeeds_only_once():
     """The transfer to Bob raises the holder version from 1 to 2, which invalidates Ada's link."""
-    series = RebookingScenario()
-    series.pay(8_000)
-    series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))
-    series.partition.submit(commands.CancelEvent(), series.first)
-    assert series.leave(holder=1).decision.refusal is Refusal.LINK_REPLACED
+    scenario = RebookingScenario()
+    scenario.pay(8_000)
+    scenario.submit(commands.Transfer(scenario.old, "bob", dummy_payload("cmd_bob")))
+    scenario.partition.submit(commands.CancelEvent(), scenario.first)
+    assert scenario.leave(holder=1).decision.refusal is Refusal.LINK_REPLACED
     assert (
-        series.submit(commands.LeaveOccurrence(series.old, "bob", "reg_2", (1,))).decision.refusal
+        scenario.submit(commands.LeaveOccurrence(scenario.old, "bob", "reg_2", (1,))).decision.refusal
         is Refusal.VERSION_CONFLICT
     )
-    assert series.leave(holder=2).decision.refusal is None
-    assert series.leave(holder=2).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert scenario.leave(holder=2).decision.refusal is None
+    assert scenario.leave(holder=2).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE

@@ -132,14 +132,14 @@ def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition:
     assert (after.payment_state(), after.kept_minor()) == (PaymentState.PAID, 10_000)
     assert [addressee.kind for addressee in addressees(kept.facts[0])] == [NoticeKind.MONEY_KEPT]
     assert partition.submit(keep, event).facts == []
-    promised = paid_conference(partition, slug="promised")
-    registration = buy_online(partition, promised)
+    event_with_terms = paid_conference(partition, slug="promised")
+    registration = buy_online(partition, event_with_terms)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         0,
     )
-    assert partition.submit(commands.ReturnMoney(registration.id, keep=True), promised).facts == []
+    assert partition.submit(commands.ReturnMoney(registration.id, keep=True), event_with_terms).facts == []
 
 
 def test_cancelling_an_unpaid_ticket_costs_no_fee(partition: Partition):
@@ -206,7 +206,7 @@ def test_failed_refund_restores_the_paid_amount_and_notifies_the_buyer(partition
 
 
 def test_part_of_the_refunded_amount_can_fail(partition: Partition):
-    """The old form of the command does not identify a refund, and old rules merged refunds."""
+    """`RecordPayment(refund_failed=True)` names only an amount, which need not match a single refund."""
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     record_online_payment(partition, registration, -10_000)
@@ -439,9 +439,9 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     partition = under_rules()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    for days, seat in zip((8, 2), registration.seats, strict=True):
+    for days, ticket in zip((8, 2), registration.seats, strict=True):
         days_before(partition, event, days)
-        partition.submit(commands.Cancel(registration.id, seat.number), event)
+        partition.submit(commands.Cancel(registration.id, ticket.number), event)
     assert (
         registration_after(
             partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
@@ -568,7 +568,7 @@ def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Part
 def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    first, second = (seat.number for seat in registration.seats)
+    first, second = (ticket.number for ticket in registration.seats)
     submit_as_buyer(partition, registration, commands.Cancel(registration.id, second))
     ids, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)
     partition.submit(commands.BeginRefund(*ids, *money, (PAY,)), event)

@@ -48,7 +48,7 @@ def count_unpaid(partition, event) -> Counter[str]:
     counts = Counter[str]()
     for order in partition.state_of(event).registrations.values():
         if order.origin is not UNSET and order.status in ACTIVE:
-            priced = sum(seat.price_minor > 0 for seat in order.tickets())
+            priced = sum(ticket.price_minor > 0 for ticket in order.tickets())
             unpaid = max(0, priced - order.spendable_minor() // PRICE)
             counts[order.origin.mailbox] += unpaid
             counts[order.origin.network] += 0 if order.origin.verified else unpaid
@@ -61,18 +61,21 @@ def apply_random_change(rng, partition, event, origin):
     if not orders:
         return
     order = rng.choice(orders)
-    seat = rng.choice(order.tickets()).number
+    ticket_number = rng.choice(order.tickets()).number
     registrant = {"actor": commands.Actor.REGISTRANT, "holder": order.holder}
     partition.advance_time(600)
     command, sender = rng.choice(
         [
             (commands.RecordPayment(order.id, order.person, rng.randint(1, 2) * PRICE), {}),
             (commands.ConfirmHold(order.id, mailbox=origin.mailbox), registrant),
-            (commands.Cancel(order.id, rng.choice([None, seat])), {}),
-            (commands.Move(order.id, seat, "std", origin), registrant),
+            (commands.Cancel(order.id, rng.choice([None, ticket_number])), {}),
+            (commands.Move(order.id, ticket_number, "std", origin), registrant),
             (
                 commands.Transfer(
-                    order.id, f"friend-{partition.asked}", dummy_payload(f"cmd_{partition.asked}"), seat
+                    order.id,
+                    f"friend-{partition.asked}",
+                    dummy_payload(f"cmd_{partition.asked}"),
+                    ticket_number,
                 ),
                 {},
             ),
@@ -112,9 +115,9 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
             refusals += decision.refusal in UNPAID_REFUSALS
             if priced_count and decision.refusal is None:
                 order = partition.registration(decision.subject)
-                is_beyond = before[origin.network] + priced_count > NETWORK_LIMIT
-                assert bool(order.origin.provisional) == is_beyond
-                if is_beyond and order.status is not RegistrationStatus.WAITLISTED:
+                exceeds_network_limit = before[origin.network] + priced_count > NETWORK_LIMIT
+                assert bool(order.origin.provisional) == exceeds_network_limit
+                if exceeds_network_limit and order.status is not RegistrationStatus.WAITLISTED:
                     assert order.hold_deadline_ms <= partition.now_ms + limits.PROVISIONAL_HOLD_S * 1000
         counts, state = count_unpaid(partition, event), partition.state_of(event)
         assert dict(state.unpaid) == counts
@@ -141,10 +144,10 @@ def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, o
     """`orders` lists ticket counts from one network. An order may have up to ten tickets."""
     partition, actual = under_rules(), []
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), seats_per_registration=10))
-    for number, seats in enumerate(orders):
+    for number, ticket_count in enumerate(orders):
         origin = Origin("network", f"mailbox {number}")
         decision = partition.register(
-            event, *["std"] * seats, payment=PaymentMethod.TRANSFER, origin=origin, verifiable=True
+            event, *["std"] * ticket_count, payment=PaymentMethod.TRANSFER, origin=origin, verifiable=True
         ).decision
         if decision.refusal in UNPAID_REFUSALS:
             actual.append("refused")
@@ -162,12 +165,12 @@ def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
     first, _, second = (
         partition.registered(
             event,
-            *["std"] * seats,
+            *["std"] * ticket_count,
             payment=PaymentMethod.AT_DOOR,
             origin=Origin(network, name),
             verifiable=True,
         )
-        for network, name, seats in (("home", "ada", 4), ("school", "bo", 2), ("school", "cy", 2))
+        for network, name, ticket_count in (("home", "ada", 4), ("school", "bo", 2), ("school", "cy", 2))
     )
     partition.submit(commands.Cancel(first), event)
     assert partition.registration(second).hold_deadline_ms == partition.now_ms + limits.DAY_MS

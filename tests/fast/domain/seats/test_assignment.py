@@ -77,15 +77,15 @@ class Sale:
         order = random.choice(orders)
         if roll < 0.35:
             return self.expire(order)
-        seat = random.choice(order.seats).number
+        ticket_number = random.choice(order.seats).number
         candidates = [
-            commands.Cancel(order.id, random.choice([seat, None])),
-            commands.Move(order.id, seat, keys[0]),
+            commands.Cancel(order.id, random.choice([ticket_number, None])),
+            commands.Move(order.id, ticket_number, keys[0]),
             commands.AddTicket(order.id, keys[0]),
             commands.Approve(order.id),
-            commands.ChangeSeats(order.id, (seat,), seats[:1]),
+            commands.ChangeSeats(order.id, (ticket_number,), seats[:1]),
             commands.Transfer(
-                order.id, f"friend-{roll}", dummy_payload("cmd_t"), random.choice([seat, None])
+                order.id, f"friend-{roll}", dummy_payload("cmd_t"), random.choice([ticket_number, None])
             ),
             commands.RecordPayment(order.id, order.person, random.choice([500, 4000])),
         ]
@@ -153,8 +153,8 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
     (fact,) = sale.submit(commands.ChangeSeats(order.id, (2, 3), ("/A/3", "/A/2"))).facts
     assert fact.registration.reserved_seats() == {1: "/A/1", 2: "/A/3", 3: "/A/2"}
     assert fact.registration.hold_deadline_ms == order.hold_deadline_ms
-    notified = [to.key_id for to in addressees(fact) if to.kind is NoticeKind.TICKET]
-    assert notified == [seat.box.key_id for seat in order.seats[1:]]
+    notified = [addressee.key_id for addressee in addressees(fact) if addressee.kind is NoticeKind.TICKET]
+    assert notified == [ticket.box.key_id for ticket in order.seats[1:]]
 
 
 @pytest.mark.parametrize(("may_choose", "refusal"), [(False, Refusal.ORGANIZER_MUST_CHANGE), (True, None)])
