@@ -235,10 +235,7 @@ class OnlinePayments:
         return await self.check(record) if is_stuck and record.value.stage is Stage.WAITING else record
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Poll for a payer who returns from the checkout.
-
-        If the rate limit prevents the first poll, put it at the front of the queue: no webhook may come.
-        """
+        """Poll for a returning payer. A rate-limited first poll jumps the queue: no webhook may come."""
         record, now_ms = await self.check(record), self._ports.clock.now_ms()
         is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
