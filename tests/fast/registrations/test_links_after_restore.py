@@ -30,8 +30,11 @@ async def status_of(platform, link):
     return (await platform.public.get(f"/v1/registrations/{link}")).status_code
 
 
-async def scan(platform, event, seat, holder):
-    body = {"scan_id": new_idempotency_key(), "ticket": platform.signer.ticket(event, seat, holder)}
+async def scan(platform, event, ticket_number, holder_version):
+    body = {
+        "scan_id": new_idempotency_key(),
+        "ticket": platform.signer.ticket(event, ticket_number, holder_version),
+    }
     response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=body)
     return "admitted" if response.is_success else response.json()["type"].rpartition("/")[2]
 
@@ -55,20 +58,20 @@ async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correctio
             assert (await platform.organizer.patch(f"/v1/registrations/{ada}", json=correction)).is_success
         else:
             await transfer(platform, ada)
-        after = await platform.ledger.registration(ada)
-        (seat,) = after.seats
-        for lost in LOST_VERSIONS:
-            assert await status_of(platform, platform.signer.link(ada, lost)) == 404
-            assert await status_of(platform, platform.signer.ticket_link(ada, 1, lost)) == 404
-            assert (await scan(platform, event, 1, lost)).endswith("ticket_replaced")
+        updated = await platform.ledger.registration(ada)
+        (ticket,) = updated.seats
+        for lost_version in LOST_VERSIONS:
+            assert await status_of(platform, platform.signer.link(ada, lost_version)) == 404
+            assert await status_of(platform, platform.signer.ticket_link(ada, 1, lost_version)) == 404
+            assert (await scan(platform, event, 1, lost_version)).endswith("ticket_replaced")
         assert await status_of(platform, platform.signer.link(ada, 1)) == 410
         assert await status_of(platform, platform.signer.ticket_link(ada, 1, 1)) == 410
-        assert await status_of(platform, platform.signer.link(ada, after.holder)) == 200
-        assert after.is_passed_on is not is_correction
+        assert await status_of(platform, platform.signer.link(ada, updated.holder)) == 200
+        assert updated.is_passed_on is not is_correction
         await simulate_restore(platform)
-        code = platform.signer.ticket(event, 1, seat.holder)
+        code = platform.signer.ticket(event, 1, ticket.holder)
         assert (await platform.public.get(f"/t/{short_event(event)}/{code}")).status_code == 200
-        assert await scan(platform, event, 1, seat.holder) == "admitted"
+        assert await scan(platform, event, 1, ticket.holder) == "admitted"
 
 
 async def test_ticket_split_off_again_after_a_restore_gets_a_new_link():
@@ -99,9 +102,9 @@ async def test_confirming_an_email_change_returns_a_valid_link_each_time():
         await simulate_restore(platform)
         path = f"/v1/registrations/{platform.signer.link(ada, 1)}/address"
         await platform.public.post(path, json={"email": "ada@example.com"})
-        proof = link_in(mails(platform)[0][1]).removeprefix("/a/")
+        mail_token = link_in(mails(platform)[0][1]).removeprefix("/a/")
         for _ in range(2):
-            confirmed = await platform.public.post(f"/v1/addresses/{proof}/confirm")
+            confirmed = await platform.public.post(f"/v1/addresses/{mail_token}/confirm")
             assert await status_of(platform, confirmed.json()["link"]) == 200
 
 

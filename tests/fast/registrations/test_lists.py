@@ -87,12 +87,12 @@ async def test_cursor_from_another_event_or_filter_returns_400():
         other = await platform.open_event()
         path = f"/v1/events/{event}/registrations"
         cursor = (await platform.organizer.get(f"{path}?limit=2")).json()["next_cursor"]
-        for wrong in (
+        for invalid_url in (
             f"/v1/events/{other}/registrations?cursor={cursor}",
             f"{path}?status=held&cursor={cursor}",
             f"{path}?cursor={encode_cursor('registrations', f'{event}?&', 2**63)}",
         ):
-            assert (await platform.organizer.get(wrong)).status_code == 400
+            assert (await platform.organizer.get(invalid_url)).status_code == 400
 
 
 async def test_ndjson_export_has_one_row_per_registration_in_arrival_order():
@@ -177,11 +177,11 @@ async def test_csv_has_a_column_for_each_requested_metadata_key():
             assert [name for name in rows[0] if name.startswith("metadata.")] == [
                 "metadata.table", "metadata.colour",
             ]  # fmt: skip
-        (seat, _) = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
-        assert seat["metadata"] == {"table": "7", "guide": "Grace"}
-        many = await platform.organizer.get(f"{path}&metadata={','.join(map(str, range(21)))}")
-        assert many.status_code == 400
-        assert "at most 20" in many.text
+        (ticket_row, _) = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+        assert ticket_row["metadata"] == {"table": "7", "guide": "Grace"}
+        too_many_keys = await platform.organizer.get(f"{path}&metadata={','.join(map(str, range(21)))}")
+        assert too_many_keys.status_code == 400
+        assert "at most 20" in too_many_keys.text
 
 
 async def test_csv_by_registration_omits_per_ticket_questions():

@@ -67,8 +67,10 @@ async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
         await platform.organizer.post(
             f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
         )
-        again = await platform.organizer.patch(path, json={"contact": {"email": "ada@example.net"}})
-        assert (again.status_code, await status_of(platform, mailed_link(platform))) == (200, 410)
+        second_correction = await platform.organizer.patch(
+            path, json={"contact": {"email": "ada@example.net"}}
+        )
+        assert (second_correction.status_code, await status_of(platform, mailed_link(platform))) == (200, 410)
 
 
 async def test_the_address_is_corrected_while_a_fee_is_retained():
@@ -170,18 +172,20 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
         path, old_link = f"/v1/registrations/{ada['id']}", platform.signer.order_link(ada["id"], 1)
-        wrong_key = (await platform.ledger.registration(ada["id"])).box.key_id
+        mistyped_key_id = (await platform.ledger.registration(ada["id"])).box.key_id
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
         await refund_client.refund(ada)
         assert await enter_account(platform, old_link) == 204
-        (former,), bo = (
+        (former,), new_holder_link = (
             (await platform.organizer.get(path)).json()["former_holders"],
             platform.signer.link(ada["id"], 2),
         )
-        assert "former_holders" not in (await platform.public.get(f"/v1/registrations/{bo}")).json()
+        assert (
+            "former_holders" not in (await platform.public.get(f"/v1/registrations/{new_holder_link}")).json()
+        )
         change = {"former_holder": {"order": former["order"], "email": CORRECT_EMAIL}}
         assert (
-            (await platform.public.patch(f"/v1/registrations/{bo}", json=change))
+            (await platform.public.patch(f"/v1/registrations/{new_holder_link}", json=change))
             .json()["type"]
             .endswith("organizers_only")
         )
@@ -198,11 +202,11 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
             404,
             204,
         )
-        assert (await status_of(platform, bo), await notices_of(platform)) == (200, notices)
+        assert (await status_of(platform, new_holder_link), await notices_of(platform)) == (200, notices)
         await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": CORRECT_EMAIL})
 
         async def destroyed():
-            return not await platform.vault.keys([wrong_key])
+            return not await platform.vault.keys([mistyped_key_id])
 
         await eventually(destroyed)
         assert await refund_client.owed() == [(None, 2500, None, None)]
@@ -253,10 +257,10 @@ async def test_correcting_a_rebooked_registration_also_corrects_its_successor(ru
     async with running_platform(rules_version=rules_version) as platform:
         _, events = await create_rebookable_series(platform)
         created = (await platform.register(events[0], person())).json()
-        link, present = await rebook_to(platform, created["link"], events[1])
+        link, current_id = await rebook_to(platform, created["link"], events[1])
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.patch(path, json=CORRECTION)).status_code == 200
-        assert [await status_of(platform, old) for old in (created["link"], link)] == [410, 410]
-        assert (await platform.organizer.get(f"/v1/registrations/{present}")).json()["contact"][
+        assert [await status_of(platform, old_link) for old_link in (created["link"], link)] == [410, 410]
+        assert (await platform.organizer.get(f"/v1/registrations/{current_id}")).json()["contact"][
             "email"
         ] == CORRECT_EMAIL

@@ -196,7 +196,7 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         scan = {"ticket": created[1]["seats"][0]["ticket"], "scan_id": "one"}
         assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
-        entry = (await platform.service.base.event_cache.find(event)).event
+        stored_event = (await platform.service.base.event_cache.find(event)).event
         index = PeopleIndex(platform.ledger, platform.vault)
         for query, names in (
             ({"addon": "dinner"}, ["Ada", "Cy"]),
@@ -212,9 +212,9 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         ):
             body = (await platform.organizer.get(path, params=query)).json()
             assert sorted(item["contact"]["name"] for item in body["items"]) == names, query
-            chosen = await select_registration_ids(index, platform.signer, entry, query)
-            ids = [item["id"] for item in created if item["id"] in chosen]
-            assert list(chosen) == ids and len(ids) == len(names), query
+            selected_ids = await select_registration_ids(index, platform.signer, stored_event, query)
+            ids = [item["id"] for item in created if item["id"] in selected_ids]
+            assert list(selected_ids) == ids and len(ids) == len(names), query
 
 
 @pytest.mark.parametrize(
@@ -292,7 +292,7 @@ async def test_bounce_filter_matches_active_registrations_with_failed_mail():
                 created_ms=0,
             )
             await platform.notices.record(0, seq - 1, seq, Planned([notice]))
-            (claimed,) = await platform.notices.claim(await platform.notices.now_ms(), 1, 1000)
+            (claimed,) = await platform.notices.claim(await platform.notices.now_ms(), limit=1, lease_ms=1000)
             await platform.notices.finish(
                 [Result(notice.id, claimed.fence, status, "", at_ms=0, outcome="refused")]
             )

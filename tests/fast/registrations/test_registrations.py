@@ -131,8 +131,8 @@ async def test_holds_are_confirmed_extended_and_released():
         confirmed = await platform.public.post(f"/v1/registrations/{first['link']}/confirm")
         assert confirmed.json()["registration"]["status"] == "confirmed"
         assert confirmed.json()["registration"]["seats"][0]["ticket"].startswith("T1")
-        again = await platform.public.post(f"/v1/registrations/{first['link']}/confirm")
-        assert (again.status_code, again.json()["registration"]["version"]) == (200, 2)
+        repeated = await platform.public.post(f"/v1/registrations/{first['link']}/confirm")
+        assert (repeated.status_code, repeated.json()["registration"]["version"]) == (200, 2)
 
         second = (await create_registration(platform, event))["registration"]
         path = f"/v1/registrations/{second['id']}"
@@ -171,8 +171,8 @@ async def test_single_tickets_can_be_cancelled_or_changed_to_another_type():
         assert moved.json()["registration"]["seats"][1]["price"]["amount_minor"] == 9900
         cancelled = await platform.public.post(f"{path}/cancel")
         assert cancelled.json()["registration"]["status"] == "cancelled"
-        again = await platform.public.post(f"{path}/cancel")
-        assert again.status_code == 200
+        repeated = await platform.public.post(f"{path}/cancel")
+        assert repeated.status_code == 200
 
 
 async def test_transfer_revokes_the_old_link_and_hides_the_new_holder():
@@ -206,9 +206,9 @@ async def test_retried_transfer_is_replayed_although_its_link_is_revoked():
         )
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}}
         first = await platform.public.post(path, json=body, headers=key)
-        again = await platform.public.post(path, json=body, headers=key)
-        assert (again.status_code, again.json()) == (200, first.json())
-        assert again.headers["idempotent-replayed"] == "true"
+        repeated = await platform.public.post(path, json=body, headers=key)
+        assert (repeated.status_code, repeated.json()) == (200, first.json())
+        assert repeated.headers["idempotent-replayed"] == "true"
         other = await platform.public.post(
             path, json=body, headers={"idempotency-key": new_idempotency_key()}
         )
@@ -282,8 +282,8 @@ async def test_patch_changes_only_the_given_fields():
         assert view["registration"]["seats"][1]["attendee"]["name"] == "Byron"
         assert view["registration"]["seats"][1]["answers"] == {"diet": "none"}
         assert view["consents"][0]["version"] == "2"
-        again = await platform.public.patch(path, json=change, headers={"idempotency-key": key})
-        assert again.headers["idempotent-replayed"] == "true"
+        repeated = await platform.public.patch(path, json=change, headers={"idempotency-key": key})
+        assert repeated.headers["idempotent-replayed"] == "true"
         undone = {"seats": [{"number": number, "attendee": None, "answers": {"diet": None}}]}
         await platform.public.patch(path, json=undone)
         seats = (await platform.public.get(path)).json()["registration"]["seats"]
@@ -344,8 +344,8 @@ async def test_stale_if_match_returns_412_unless_the_request_is_a_replay():
         headers = {"if-match": '"1"', "idempotency-key": new_idempotency_key()}
         first = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
         assert (first.status_code, first.headers["etag"]) == (200, '"2"')
-        again = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
-        assert (again.status_code, again.headers["etag"]) == (200, '"2"')
+        repeated = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
+        assert (repeated.status_code, repeated.headers["etag"]) == (200, '"2"')
         stale = await platform.public.post(f"{path}/cancel", headers={"if-match": '"1"'})
         assert stale.status_code == 412
         matching = await platform.public.post(f"{path}/cancel", headers={"if-match": '"2", "7"'})
@@ -392,7 +392,7 @@ async def test_log_contains_no_links_ticket_codes_or_names():
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
         await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
-        records = await platform.log.read(0, 0, 100, 0.0)
+        records = await platform.log.read(partition=0, offset=0, max_records=100, wait_s=0.0)
         link = platform.signer.read_link(created["link"])
         assert link is not None
         for record in records:
@@ -517,8 +517,8 @@ async def test_former_holder_learns_nothing_from_old_receipts_or_if_match():
         created = (await platform.register(await platform.open_event(holds={"ttl_s": 600}))).json()
         path = f"/v1/registrations/{created['link']}"
         await platform.public.post(f"{path}/confirm")
-        again = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
-        receipt = again.headers["location"]
+        repeated = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
+        receipt = repeated.headers["location"]
         assert (await platform.public.get(receipt)).status_code == 200
         contact = {"name": "Mary", "email": "mary@example.org"}
         assert (await platform.public.post(f"{path}/transfer", json={"contact": contact})).status_code == 200

@@ -33,24 +33,24 @@ def recorded_responses(request, release) -> Responses:
     return release.answers(request.param)
 
 
-def bodies(answers: Responses, path: str) -> list[Any]:
+def bodies(responses: Responses, path: str) -> list[Any]:
     """Return the merchant's successful responses. `*` in `path` matches an id."""
     pattern = re.compile("/v1/" + path.replace("*", "[^/?]+") + r"(\?.*)?")
     return [
         response
-        for request, response in answers.items()
+        for request, response in responses.items()
         if request.who == MERCHANT and pattern.fullmatch(request.path) and not is_refusal(response)
     ]
 
 
-def items(answers: Responses, path: str) -> list[Any]:
+def items(responses: Responses, path: str) -> list[Any]:
     """Return the items of all lists at a path."""
-    return [item for body in bodies(answers, path) for item in body["items"]]
+    return [item for body in bodies(responses, path) for item in body["items"]]
 
 
-def registrations_of(answers: Responses, name: str) -> list[Any]:
+def registrations_of(responses: Responses, name: str) -> list[Any]:
     """Return a person's registrations."""
-    views = bodies(answers, "registrations/*")
+    views = bodies(responses, "registrations/*")
     return [view["registration"] for view in views if view["contact"]["name"] == name]
 
 
@@ -64,12 +64,12 @@ def test_every_get_operation_has_a_successful_recorded_response(release, recorde
 
 def test_only_a_successful_response_at_the_exact_path_covers_an_operation():
     paths = ["/v1/events", "/v1/events/{event}", "/v1/events/{event}/seats"]
-    answers = {
+    responses = {
         RequestKey("acme", "/v1/events?limit=5"): {"items": []},
         RequestKey("acme", "/v1/events/evt_1"): {"status": 404},
         RequestKey("acme", "/v1/events/evt_1/seats"): {"status": "open"},
     }
-    assert unanswered(paths, answers) == ["/v1/events/{event}"]
+    assert unanswered(paths, responses) == ["/v1/events/{event}"]
 
 
 def test_recording_has_a_provider_account_with_fees_a_dispute_and_a_payout(recorded_responses):

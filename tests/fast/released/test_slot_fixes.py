@@ -1,8 +1,8 @@
 """Tests the fixes that version 12 of the decision rules made to multi-day events and add-on swaps.
 
 Version 11 must keep its behaviour so that old logs replay unchanged; `{11: …, 12: …}[version]` gives each
-version's expected result. `under_rules` returns an in-memory partition that decides commands directly. A
-category is a ticket type, and a pool is a capacity that ticket types share.
+version's expected result. `partition` decides commands directly, in memory. A category is a ticket type, and
+a pool is a capacity that ticket types share.
 """
 
 from __future__ import annotations

@@ -185,7 +185,8 @@ async def test_rebooking_after_a_refund_requires_a_new_payment():
         assert "moves to the new date" in (await platform.public.get(f"/r/{created['link']}/date")).text
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": -2500})).is_success
         page = (await platform.public.get(f"/r/{created['link']}/date")).text
-        assert ("another one costs €25" in page, "moves to the new date" in page) == (True, False)
+        assert "another one costs €25" in page
+        assert "moves to the new date" not in page
         moved = await submit_date_change(platform, created["link"], events[1])
         new = await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0])
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)

@@ -146,10 +146,8 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
         assert not any(item["extra"] for item in updated)
         ((_, subject, text),) = series_mails(platform)
         assert (subject, text.count("/r/r1")) == ("Cancelled: Party", 2)
-        assert ("a refund of what you paid" in " ".join(text.split()), "give your ticket" in text) == (
-            True,
-            False,
-        )
+        assert "a refund of what you paid" in " ".join(text.split())
+        assert "give your ticket" not in text
 
 
 async def test_cancelling_later_dates_refunds_online_payments_without_extra_mails(monkeypatch):

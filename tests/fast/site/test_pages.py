@@ -307,7 +307,8 @@ async def test_closed_or_cancelled_event_shows_a_notice_and_no_form(status):
         await platform.organizer.post(f"/v1/events/{event}/{status}")
         page = await platform.public.get(f"/e/{event}")
         assert page.status_code == 200
-        assert (Outline(page.text).fields, 'id="closed"' in page.text) == ([], True)
+        assert Outline(page.text).fields == []
+        assert 'id="closed"' in page.text
         assert Outline((await platform.public.get(f"/e/{event}?step=details")).text).fields == []
 
 

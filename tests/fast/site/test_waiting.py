@@ -89,7 +89,8 @@ async def test_a_new_visitor_orders_during_a_failover(database, fault, starts_la
         async with asyncio.timeout(FAILOVER_S + 5):
             for path in ("/", "/e/acme", "/e/acme/gala", f"/e/{event}", f"/e/{event}?step=details"):
                 page = await asyncio.wait_for(visitor.get(path), 2 * limits.STALE_AFTER_WAIT_S)
-                assert (page.status_code, "Acme Hall" in page.text) == (200, True), path
+                assert page.status_code == 200, path
+                assert "Acme Hall" in page.text, path
             ordered = await visitor.post(f"/e/{event}", data=Outline(page.text).hidden | ADA)
             assert (ordered.status_code, database.fault) == (303, fault)
             if fault != "slow":
@@ -280,7 +281,8 @@ async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database)
         scan = await owner.client.post(
             f"/door/{event}/scans", json={}, headers={"accept": "application/json"}
         )
-        assert (scan.status_code, "x-door" in scan.headers) == (503, False)
+        assert scan.status_code == 503
+        assert "x-door" not in scan.headers
 
 
 async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monkeypatch):

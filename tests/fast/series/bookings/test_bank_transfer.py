@@ -38,14 +38,19 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         reference = reference_on(page)
         assert "Scan with your banking app" in page
         assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
-        last = platform.service.base.links.page(platform.service.base.signer.link(ids[-1], 1))
-        assert reference_on((await platform.public.get(last[last.index("/r/") :])).text) == reference
+        last_date_url = platform.service.base.links.page(platform.service.base.signer.link(ids[-1], 1))
+        assert (
+            reference_on((await platform.public.get(last_date_url[last_date_url.index("/r/") :])).text)
+            == reference
+        )
         ((_, mail),) = mails(platform)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
-        assert ("Please transfer €150 " in text, reference in text) == (True, True)
+        assert "Please transfer €150 " in text
+        assert reference in text
         pdf = await platform.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
         invoice_text = text_of_pdf(pdf.content)
-        assert ("Please pay €150.00 before" in invoice_text, reference in invoice_text) == (True, True)
+        assert "Please pay €150.00 before" in invoice_text
+        assert reference in invoice_text
 
 
 async def test_invoice_errors_are_shown_at_their_fields():
@@ -72,8 +77,8 @@ async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
             assert [item["result"] for item in (await payments.send(first, second))["payments"]] == results
         assert await balances(platform, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(platform)[1:]] == ["Payment received"] * 2
-        rest = mails(platform)[-1][1].get_body(("plain",)).get_content()
-        assert "4 dates, Tuesdays" in rest, "the first two dates were already paid"
+        second_mail = mails(platform)[-1][1].get_body(("plain",)).get_content()
+        assert "4 dates, Tuesdays" in second_mail, "the first two dates were already paid"
 
 
 @pytest.mark.parametrize("manual_euros", [[60], [150], [25, 30, 20]])
@@ -92,8 +97,8 @@ async def test_import_skips_course_payments_already_recorded_manually(manual_eur
 async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
     """The fee is half of €150, so €10 of the €85 paid is refunded. The payment had reached four dates."""
     async with invoicing_platform() as platform:
-        rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
-        page_path, ids, payments = await book_course_by_transfer(platform, rules)
+        refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
+        page_path, ids, payments = await book_course_by_transfer(platform, refund_terms)
         await payments.send(f"{reference_on((await platform.public.get(page_path)).text)};85,00")
         page_path = page_path.partition("?")[0]
         await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
@@ -117,8 +122,8 @@ async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
 async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
     """Here two dates were paid by transfer, and the others in cash."""
     async with invoicing_platform() as platform:
-        rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
-        _, events = await create_course_series(platform, **rules)
+        refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
+        _, events = await create_course_series(platform, **refund_terms)
         link = (await book(platform, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
         dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
         for item, source in zip(dates, ["transfer"] * 2 + ["at_door"] * 4, strict=True):
@@ -159,11 +164,13 @@ async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
         (question,) = await payments.questions()
         member = await sign_in()
         page = await member.open(f"/console/events/{payments.event}/payments?payment={question['id']}")
-        assert ("owes €150" in page, "€25" in page) == (True, False)
+        assert "owes €150" in page
+        assert "€25" not in page
         result_page = await member.send(
             {"action": "divide", "payment": question["id"], f"amount.{ids[0]}": "150"}
         )
-        assert ("Saved." in result_page, "Only this date has changed" in result_page) == (True, False)
+        assert "Saved." in result_page
+        assert "Only this date has changed" not in result_page
 
 
 @pytest.mark.parametrize("text", ["{reference}", "pottery"])
@@ -187,8 +194,8 @@ async def test_accounting_export_links_the_course_payment_to_its_invoice():
     async with invoicing_platform() as platform:
         page_path, _, payments = await book_course_by_transfer(platform, invoice="true")
         await payments.send(f"{reference_on((await platform.public.get(page_path)).text)};150,00")
-        (invoice,), money, _, _ = await sheets_of_month(platform)
-        assert [row[3] for row in money] == [invoice[0]]
+        (invoice,), money_rows, _, _ = await sheets_of_month(platform)
+        assert [row[3] for row in money_rows] == [invoice[0]]
 
 
 async def test_console_reminds_of_and_records_the_course_total():
@@ -228,4 +235,5 @@ async def test_course_without_a_usable_payment_method_has_no_booking_button():
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
         wall_clock.freeze(instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS)
         page = (await platform.public.get(f"/e/acme/{series}")).text
-        assert ("Book the course" in page, "please contact the organizer" in page) == (False, True)
+        assert "Book the course" not in page
+        assert "please contact the organizer" in page

@@ -18,23 +18,23 @@ from tests.support.series.series import dates as dates_of
 async def test_one_payment_is_split_across_all_dates_with_one_mail():
     async with running_platform(partitions=3) as platform:
         created, ids = await book_priced_dates(platform)
-        before, path = len(mails(platform)), f"/v1/registrations/{ids[1]}/dates/payments"
+        mail_count, path = len(mails(platform)), f"/v1/registrations/{ids[1]}/dates/payments"
         key = {"idempotency-key": new_idempotency_key()}
         for _ in range(2):  # a repeated request records nothing again
             paid = await platform.organizer.post(path, json={"amount_minor": 6000}, headers=key)
             assert (paid.status_code, paid.json()["due_minor"]) == (200, 1500), paid.text
         assert await balances(platform, ids) == [2500, 2500, 1000]
-        rest = await platform.organizer.post(path, json={"amount_minor": 1600})
-        assert rest.json()["due_minor"] == 0
+        final_payment = await platform.organizer.post(path, json={"amount_minor": 1600})
+        assert final_payment.json()["due_minor"] == 0
         assert await balances(platform, ids) == [2500, 2600, 2500], (
             "the addressed registration gets the excess"
         )
-        listed = [
+        payments_by_date = [
             (await platform.organizer.get(f"/v1/events/{item['event']}/payments")).json()["items"]
             for item in created["dates"]
         ]
-        assert sum(item["amount_minor"] for items in listed for item in items) == 7600
-        new_mails = [mail for _, mail in mails(platform)[before:]]
+        assert sum(item["amount_minor"] for items in payments_by_date for item in items) == 7600
+        new_mails = [mail for _, mail in mails(platform)[mail_count:]]
         assert [mail["subject"].startswith("Payment received: ") for mail in new_mails] == [True, True]
         assert "To pay: €15" in new_mails[0].get_body(("plain",)).get_content()
         history = (await platform.organizer.get(f"/v1/registrations/{ids[0]}/history")).json()["items"]
@@ -70,8 +70,8 @@ async def test_door_payment_covers_all_dates_and_is_idempotent_and_reversible():
             paid = await door.post(f"/v1/events/{event}/door-payments", json=body | {"scan_id": "one"})
             assert (paid.status_code, paid.json()["due_minor"]) == (200, 0), paid.text
         assert await balances(platform, ids) == [2500] * 3
-        again = await door.post(f"/v1/events/{event}/door-payments", json=body | {"scan_id": "two"})
-        assert again.status_code == 422, "nothing is owed any more"
+        repeated = await door.post(f"/v1/events/{event}/door-payments", json=body | {"scan_id": "two"})
+        assert repeated.status_code == 422, "nothing is owed any more"
         undone = body | {"scan_id": "three", "undo": True}
         assert (await door.post(f"/v1/events/{event}/door-payments", json=undone)).json()["due_minor"] == 2500
         assert await balances(platform, ids) == [0, 0, 0]
@@ -80,7 +80,7 @@ async def test_door_payment_covers_all_dates_and_is_idempotent_and_reversible():
 async def test_link_of_any_date_cancels_all_dates_with_one_mail():
     async with running_platform() as platform:
         created, ids = await book_priced_dates(platform)
-        before, link = len(mails(platform)), created["dates"][1]["link"]
+        mail_count, link = len(mails(platform)), created["dates"][1]["link"]
         key = {"idempotency-key": new_idempotency_key()}
         cancelled = await platform.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
         assert cancelled.status_code == 200, cancelled.text
@@ -89,13 +89,13 @@ async def test_link_of_any_date_cancels_all_dates_with_one_mail():
             for registration_id in ids
         ]
         assert [view["registration"]["status"] for view in views] == ["cancelled"] * 3
-        ((_, mail),) = mails(platform)[before:]
+        ((_, mail),) = mails(platform)[mail_count:]
         assert mail["subject"].startswith("Order cancelled: ")
         assert "3 dates" in mail.get_body(("plain",)).get_content()
-        again = await platform.public.post(
+        repeated = await platform.public.post(
             f"/v1/registrations/{link}/dates/cancel", headers={"idempotency-key": new_idempotency_key()}
         )
-        assert again.status_code == 409
+        assert repeated.status_code == 409
 
 
 async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
@@ -105,22 +105,23 @@ async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
         series = await create_weekly_series(platform, event=event, changeable_until=24)
         events = [date["event"] for date in await dates_of(platform, series)]
         created = (await book(platform, booking(events[:3], payment="at_door"))).json()["dates"]
-        moved = await submit_date_change(platform, created[1]["link"], events[4])
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        links = [created[0]["link"], created[2]["link"], new]
+        rebooked = await submit_date_change(platform, created[1]["link"], events[4])
+        rebooked_link = rebooked.headers["location"].split("/r/")[1].partition("?")[0]
+        links = [created[0]["link"], created[2]["link"], rebooked_link]
         for link in links:
             page = (await platform.public.get(f"/r/{link}?all=1")).text
-            part = re.search(r"Booked together.*?</section>", page, re.DOTALL)[0]
-            assert re.findall(r'href="/r/(\w+)', part) == [
+            dates_section = re.search(r"Booked together.*?</section>", page, re.DOTALL)[0]
+            assert re.findall(r'href="/r/(\w+)', dates_section) == [
                 other_link for other_link in links if other_link != link
             ]
-            assert "€75<" in part
+            assert "€75<" in dates_section
         ids = [(await registration(platform, link))["id"] for link in links]
         path = f"/console/events/{events[0]}/people/{ids[0]}"
         page = await member.open(path)
         assert re.findall(r'<li>\s*<div>\s*<a href="/console/events/\w+/people/(\w+)"', page) == ids[1:]
         result_page = await member.send({"action": "paid_all", "amount": "75.00"})
-        assert ("Saved." in result_page, "Only this date has changed" in result_page) == (True, False)
+        assert "Saved." in result_page
+        assert "Only this date has changed" not in result_page
         assert await balances(platform, ids) == [2500] * 3
 
 
@@ -132,31 +133,34 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
         assert refused["errors"][0]["field"] == "/only_together"
         series = await create_weekly_series(platform, event=event, only_together=True)
         events = [date["event"] for date in await dates_of(platform, series)]
-        alone = await platform.register(events[1])
-        assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
+        single_date_order = await platform.register(events[1])
+        assert (single_date_order.status_code, single_date_order.json()["type"][-13:]) == (
+            409,
+            "only_together",
+        )
         assert (await book(platform, booking(events[1:], payment="at_door"))).status_code == 409
         date_page = (await platform.public.get(f"/e/{events[1]}")).text
-        assert ("All dates are booked together." in date_page, "See the whole course" in date_page) == (
-            True,
-            True,
-        )
+        assert "All dates are booked together." in date_page
+        assert "See the whole course" in date_page
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
-        page = f"/e/acme/{series}/dates"
-        html = (await platform.public.get(page)).text
-        assert (re.findall(r'name="d\.(\w+)"', html), "checkbox" in html) == (events, False)
+        booking_path = f"/e/acme/{series}/dates"
+        html = (await platform.public.get(booking_path)).text
+        assert re.findall(r'name="d\.(\w+)"', html) == events
+        assert "checkbox" not in html
         assert "€150" in html, "the price of the course"
         form = {"ticket": "std", "key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{event_id}": "1" for event_id in events}
-        booked = await platform.public.post(page, data=form | {"payment": "at_door"})
+        booked = await platform.public.post(booking_path, data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
         registration_page = (await platform.public.get(booked.headers["location"])).text
-        assert ("Give back all dates" in registration_page, "Give back ticket" in registration_page) == (
-            True,
-            False,
-        )
+        assert "Give back all dates" in registration_page
+        assert "Give back ticket" not in registration_page
         link = booked.headers["location"].split("/r/")[1].partition("?")[0]
-        single = await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
-        assert (single.status_code, single.json()["type"][-13:]) == (409, "only_together")
+        single_cancellation = await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
+        assert (single_cancellation.status_code, single_cancellation.json()["type"][-13:]) == (
+            409,
+            "only_together",
+        )
         cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": new_idempotency_key()})
         assert "Your dates are cancelled." in (await platform.public.get(cancelled.headers["location"])).text
         assert (

@@ -82,10 +82,13 @@ async def test_one_confirmation_mail_links_to_all_dates():
 
         ((recipient, mail),) = await eventually(sent_mails)
         text = mail.get_body(("plain",)).get_content()
-        assert (recipient, "3 dates" in mail["subject"]) == ("ada@example.org", True)
+        assert recipient == "ada@example.org"
+        assert "3 dates" in mail["subject"]
         html = mail.get_body(("html",)).get_content()
         assert all(item["url"] in html for item in created["dates"])
-        assert (text.count("/r/"), html.count('<a class="fill"'), "Paid: €75" in text) == (1, 1, True)
+        assert text.count("/r/") == 1
+        assert html.count('<a class="fill"') == 1
+        assert "Paid: €75" in text
         single = (await book(platform, booking(await open_dates(platform, [3], slug="single"), "Bo"))).json()
         assert (single["state"], len(mails(platform))) == ("confirmed", 1)
 
@@ -249,10 +252,10 @@ async def test_booking_page_shows_refund_terms_per_date_and_the_test_mode_notice
     async with online_shop(refund_steps=steps, **times) as (platform, _, event):
         series = await create_weekly_series(platform, event=event)
         dates = [item["event"] for item in await dates_of(platform, series)]
-        page = f"/e/acme/{series}/dates?lang=en"
-        assert "Choose at least" not in (await platform.public.get(page)).text
-        assert "Choose at least one date." in (await platform.public.get(f"{page}&ticket=std")).text
-        html = (await platform.public.get(f"{page}&ticket=std&d.{dates[0]}=1&d.{dates[1]}=1")).text
+        booking_path = f"/e/acme/{series}/dates?lang=en"
+        assert "Choose at least" not in (await platform.public.get(booking_path)).text
+        assert "Choose at least one date." in (await platform.public.get(f"{booking_path}&ticket=std")).text
+        html = (await platform.public.get(f"{booking_path}&ticket=std&d.{dates[0]}=1&d.{dates[1]}=1")).text
         html = html.replace("\xa0", " ")
         assert "50% refund until 16 March 2031, 19:00" in html
         assert "50% refund until 23 March 2031, 19:00" in html
@@ -260,7 +263,7 @@ async def test_booking_page_shows_refund_terms_per_date_and_the_test_mode_notice
         assert (await platform.organizer.delete("/v1/payment-account")).status_code == 204
         response = await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         assert response.status_code == 200, response.text
-        html = (await platform.public.get(f"{page}&ticket=std&d.{dates[0]}=1")).text
+        html = (await platform.public.get(f"{booking_path}&ticket=std&d.{dates[0]}=1")).text
         assert "tickets aren’t valid" in html
 
 
@@ -272,21 +275,22 @@ async def test_booking_page_shows_the_total_and_starts_one_payment():
     ):
         series = await create_weekly_series(platform, event=event)
         dates = [item["event"] for item in await dates_of(platform, series)]
-        page = f"/e/acme/{series}/dates"
+        booking_path = f"/e/acme/{series}/dates"
         link = re.search(
             r'href="([^"]+/dates)\?lang=en', (await platform.public.get(f"/e/acme/{series}")).text
         )[1]
         assert (await platform.public.get(link)).status_code == 200
-        chosen = await platform.public.get(
-            f"{page}?all=1&ticket=std&" + "&".join(f"d.{item}=1" for item in dates)
+        selection_page = await platform.public.get(
+            f"{booking_path}?all=1&ticket=std&" + "&".join(f"d.{item}=1" for item in dates)
         )
-        assert "€150" in chosen.text
-        assert "Buy now" in chosen.text
+        assert "€150" in selection_page.text
+        assert "Buy now" in selection_page.text
         form = {"key": new_idempotency_key(), "ticket": "std", "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{item}": "1" for item in dates}
-        wrong = await platform.public.post(page, data=form | {"email": "ada"})
-        assert (wrong.status_code, "€150" in wrong.text) == (422, True)
-        booked = await platform.public.post(page, data=form)
+        invalid_email = await platform.public.post(booking_path, data=form | {"email": "ada"})
+        assert invalid_email.status_code == 422
+        assert "€150" in invalid_email.text
+        booked = await platform.public.post(booking_path, data=form)
         assert booked.status_code == 303, booked.text
         assert "Continue to payment" in (await platform.public.get(booked.headers["location"])).text
         assert len(provider.pages) == 1
@@ -295,12 +299,14 @@ async def test_booking_page_shows_the_total_and_starts_one_payment():
         assert "Booked together" in html.text
         assert "Pay €150 now" in html.text
         assert html.text.count("/r/r1") >= len(dates) - 1
-        first = page_path.removeprefix("/r/")
-        assert "Your other dates are not affected." in await read(platform, f"/r/{first}/cancel")
-        second = re.search(r'"row-link" href="/r/(r1\w+)', html.text)[1]
-        assert first in (await platform.public.get(f"/r/{second}")).text
-        await platform.public.post(f"/v1/registrations/{first}/cancel", json={})
-        assert first not in (await platform.public.get(f"/r/{second}")).text, "it is not booked any more"
+        first_link = page_path.removeprefix("/r/")
+        assert "Your other dates are not affected." in await read(platform, f"/r/{first_link}/cancel")
+        second_link = re.search(r'"row-link" href="/r/(r1\w+)', html.text)[1]
+        assert first_link in (await platform.public.get(f"/r/{second_link}")).text
+        await platform.public.post(f"/v1/registrations/{first_link}/cancel", json={})
+        assert first_link not in (await platform.public.get(f"/r/{second_link}")).text, (
+            "it is not booked any more"
+        )
 
 
 async def test_booking_form_asks_per_registration_and_per_ticket_questions():
@@ -314,25 +320,25 @@ async def test_booking_form_asks_per_registration_and_per_ticket_questions():
         )
         series = await create_weekly_series(platform, event=event)
         dates = [item["event"] for item in await dates_of(platform, series)][:2]
-        page, chosen = f"/e/acme/{series}/dates", {f"d.{item}": "1" for item in dates}
-        chosen |= {"ticket": "std", "seats": "2"}
-        html = (await platform.public.get(page, params=chosen)).text
+        booking_path, selection = f"/e/acme/{series}/dates", {f"d.{item}": "1" for item in dates}
+        selection |= {"ticket": "std", "seats": "2"}
+        html = (await platform.public.get(booking_path, params=selection)).text
         assert "I accept the terms" in html
         assert html.count("Size of the apron") == 2
         assert "2 × <bdi>Course, 2 dates<" in html
-        form = chosen | {
+        form = selection | {
             "key": new_idempotency_key(),
             "name": "Ada",
             "email": "ada@example.org",
             "s0.q.size": "M",
         }
-        missing = await platform.public.post(page, data=form)
+        missing = await platform.public.post(booking_path, data=form)
         assert missing.status_code == 422
         assert re.search(r'id="q.terms-error">[^<]', missing.text)
-        copied = await platform.public.post(page, data=form | {"redraw": "s1.same"})
+        copied = await platform.public.post(booking_path, data=form | {"redraw": "s1.same"})
         assert re.search(r'name="s1.q.size"[^>]*value="M"', copied.text)
         form |= {"key": new_idempotency_key(), "q.terms": "true", "s1.q.size": "L", "s1.attendee": "Bo"}
-        booked = await platform.public.post(page, data=form)
+        booked = await platform.public.post(booking_path, data=form)
         assert booked.status_code == 303, booked.text
         for date in dates:
             (registration,) = (await platform.organizer.get(f"/v1/events/{date}/registrations")).json()[
@@ -344,21 +350,21 @@ async def test_booking_form_asks_per_registration_and_per_ticket_questions():
 
 async def test_booking_form_offers_a_choice_of_payment_methods():
     times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-    both = {"online": {}, "at_door": True}
-    async with online_shop(payment=both, **times) as (platform, _, event):
+    payment_methods = {"online": {}, "at_door": True}
+    async with online_shop(payment=payment_methods, **times) as (platform, _, event):
         series = await create_weekly_series(platform, event=event)
         dates = [item["event"] for item in await dates_of(platform, series)][:2]
-        page = f"/e/acme/{series}/dates"
-        chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in dates}
-        html = (await platform.public.get(page, params=chosen)).text
+        booking_path = f"/e/acme/{series}/dates"
+        selection = {"ticket": "std"} | {f"d.{item}": "1" for item in dates}
+        html = (await platform.public.get(booking_path, params=selection)).text
         assert re.findall(r'name="payment" value="(\w+)"', html) == ["online", "at_door"]
-        form = chosen | {
+        form = selection | {
             "key": new_idempotency_key(),
             "name": "Ada",
             "email": "ada@example.org",
             "payment": "at_door",
         }
-        booked = await platform.public.post(page, data=form)
+        booked = await platform.public.post(booking_path, data=form)
         assert "to pay at the door" in (await platform.public.get(booked.headers["location"])).text
 
 

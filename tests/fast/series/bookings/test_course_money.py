@@ -54,14 +54,14 @@ async def cancel_course(platform, page_path):
     return sums((await platform.public.get(page_path)).text)
 
 
-async def wait_for_invoice(platform, first, total_minor):
+async def wait_for_invoice(platform, registration_id, total_minor):
     """Wait until the current invoice has this total, and return the invoice."""
 
     async def has_total():
-        return (await invoices(platform, first))[-1] == (False, total_minor)
+        return (await invoices(platform, registration_id))[-1] == (False, total_minor)
 
     await eventually(has_total)
-    return (await platform.service.base.ports.queries.registration(first)).invoices[-1]
+    return (await platform.service.base.ports.queries.registration(registration_id)).invoices[-1]
 
 
 async def reschedule_date(platform, registration, day):
@@ -126,7 +126,8 @@ async def test_fee_is_based_on_the_course_total_and_capped_at_the_amount_paid(
             else f"a fee of {expected_fee[:-3]}."
         ) in last_mail(platform)
         await wait_for_invoice(platform, ids[0], min(euros, 75) * 100)
-        assert [row[-1] for row in (await sheets_of_month(platform))[2][4:]] == [0, 0, max(0, euros - 75), 0]
+        _, _, sums_sheet, _ = await sheets_of_month(platform)
+        assert [row[-1] for row in sums_sheet[4:]] == [0, 0, max(0, euros - 75), 0]
 
 
 @pytest.mark.parametrize(("overpaid_minor", "expected_refund"), [(0, "€123.45"), (310, "€126.55")])
@@ -134,9 +135,9 @@ async def test_refund_matches_the_amount_shown_before_cancelling(overpaid_minor,
     """Half of six times €41.15 is rounded once. An overpayment is refunded too."""
     async with invoicing_platform() as platform:
         ticket = PRICED["categories"][0]
-        odd = [ticket | {"price": {"amount_minor": 4115, "currency": "EUR"}}]
+        odd_priced_types = [ticket | {"price": {"amount_minor": 4115, "currency": "EUR"}}]
         page_path, ids, _, _ = await book_and_pay(
-            platform, 0, HALF_REFUND_TERMS | {"categories": odd}, invoice="true"
+            platform, 0, HALF_REFUND_TERMS | {"categories": odd_priced_types}, invoice="true"
         )
         money = {"amount_minor": 24690 + overpaid_minor}
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
@@ -150,14 +151,14 @@ async def test_previously_retained_fee_is_excluded_from_the_refund():
     """Of twelve €25 tickets, one is cancelled and settled first. Half of the remaining €275 is refunded."""
     async with invoicing_platform() as platform:
         page_path, ids, _, _ = await book_and_pay(platform, 300, seats="2")
-        first = f"/v1/registrations/{ids[0]}"
-        seat = (await platform.service.base.ports.queries.registration(ids[0])).seats[-1].number
+        first_path = f"/v1/registrations/{ids[0]}"
+        ticket_number = (await platform.service.base.ports.queries.registration(ids[0])).seats[-1].number
         for path, body in (
-            ("cancel", {"seat": seat}),
+            ("cancel", {"seat": ticket_number}),
             ("money-returns", {"keep": True}),
             ("payments", {"amount_minor": -1250}),
         ):
-            response = await platform.organizer.post(f"{first}/{path}", json=body)
+            response = await platform.organizer.post(f"{first_path}/{path}", json=body)
             assert response.is_success, response.text
         assert await cancellation_amounts(platform, page_path) == {
             "You get back": "€137.50",
@@ -193,8 +194,8 @@ async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
         )
         assert (await platform.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
         wall_clock.move_to(now_ms)  # otherwise the console session would have expired
-        second = (await platform.service.base.ports.queries.registration(ids[1])).event
-        page = await member.open(f"/console/events/{second}/people/{ids[1]}")
+        second_event = (await platform.service.base.ports.queries.registration(ids[1])).event
+        page = await member.open(f"/console/events/{second_event}/people/{ids[1]}")
         (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
         assert "€125.00" in await member.open(link)
 
@@ -217,7 +218,8 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(e
         assert (await payments.answer(question)).is_success
         assert "23 April" not in last_mail(platform), "the date was moved after the cancellation"
         page = (await platform.public.get(page_path)).text
-        assert ("For all 6 dates" in page, "not decided yet" in page) == (True, True)
+        assert "For all 6 dates" in page
+        assert "not decided yet" in page
         assert sums(page)["You get back"] == "€25.00"
         member, mail_count = await sign_in(), len(mails(platform))
         series = (await platform.organizer.get(f"/v1/events/{payments.event}")).json()["series"]
@@ -231,7 +233,8 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(e
         totals = sums((await platform.public.get(page_path)).text)
         assert totals == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
         assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(platform)
-        assert (len(mails(platform)), "23 April" in last_mail(platform)) == (mail_count + 1, False)
+        assert len(mails(platform)) == mail_count + 1
+        assert "23 April" not in last_mail(platform)
         assert (await wait_for_invoice(platform, ids[0], 7500)).ends == "2031-04-22"
         assert len(await invoices(platform, ids[0])) == (5 if euros_before else 3)
 
@@ -243,7 +246,8 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         member = await sign_in()
         page = await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
-        assert ("Refund €75, or keep it?" in page, "€10 was promised" in page) == (True, True)
+        assert "Refund €75, or keep it?" in page
+        assert "€10 was promised" in page
         if keep:
             await member.send({"action": "keep_all", "amount": keepable_amount(page)})
             assert member.confirmation.startswith("Keep €75 of what Ada")
@@ -253,13 +257,8 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
             ).is_success
         assert sums((await platform.public.get(page_path)).text)["You get back"] == expected_refund
         await member.send({"action": "paid_all", "amount": expected_refund[1:], "refund": "1"})
-        assert (
-            f"{expected_refund[:-3]} " in member.confirmation,
-            f"been refunded {expected_refund[:-3]} " in last_mail(platform),
-        ) == (
-            True,
-            True,
-        )
+        assert f"{expected_refund[:-3]} " in member.confirmation
+        assert f"been refunded {expected_refund[:-3]} " in last_mail(platform)
         assert "You get back" not in sums((await platform.public.get(page_path)).text)
 
 
@@ -272,41 +271,45 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, exp
             f"/console/events/{payments.event}/payments"
         )
         await platform.public.post(f"{page_path}/refund-account", data=ACCOUNT)
-        first, api = f"/v1/events/{payments.event}", platform.organizer
-        fifth = "/v1/events/" + (await platform.service.base.ports.queries.registration(ids[4])).event
-        for path in (first, fifth):
+        first_event_path, api = f"/v1/events/{payments.event}", platform.organizer
+        fifth_event_path = (
+            "/v1/events/" + (await platform.service.base.ports.queries.registration(ids[4])).event
+        )
+        for path in (first_event_path, fifth_event_path):
             (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
             assert (row["amount_minor"], row["account"]) == (expected_refund * 100, ACCOUNT)
-        file = (await api.post(f"{first}/refund-files")).json()
+        file = (await api.post(f"{first_event_path}/refund-files")).json()
         assert (file["people"], file["amount_minor"]) == (1, expected_refund * 100)
-        assert (await api.post(f"{fifth}/refund-files")).json()["type"].endswith("no_refund_by_file")
-        xml = (await api.get(f"{first}/refund-files/{file['id']}")).text
-        assert (re.findall(r"<InstdAmt[^>]*>([^<]+)", xml), reference in xml) == (
-            [f"{expected_refund}.00"],
-            True,
+        assert (
+            (await api.post(f"{fifth_event_path}/refund-files")).json()["type"].endswith("no_refund_by_file")
         )
+        xml = (await api.get(f"{first_event_path}/refund-files/{file['id']}")).text
+        assert re.findall(r"<InstdAmt[^>]*>([^<]+)", xml) == [f"{expected_refund}.00"]
+        assert reference in xml
         mail_count = len(mails(platform))
         for _ in range(2):
-            assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
+            assert not (await api.post(f"{first_event_path}/refund-files/{file['id']}/sent")).json()[
+                "refused"
+            ]
         assert sums((await platform.public.get(page_path)).text)["Refunded"] == f"€{expected_refund}.00"
-        assert (len(mails(platform)), f"been refunded €{expected_refund} " in last_mail(platform)) == (
-            mail_count + 1,
-            True,
-        )
-        assert [row[-1] for row in (await sheets_of_month(platform))[1]] == [euros, -expected_refund]
+        assert len(mails(platform)) == mail_count + 1
+        assert f"been refunded €{expected_refund} " in last_mail(platform)
+        _, money_sheet, _, _ = await sheets_of_month(platform)
+        assert [row[-1] for row in money_sheet] == [euros, -expected_refund]
 
 
 async def test_series_money_and_cancellation_pages_show_totals():
     async with running_console() as (platform, _, sign_in):
         _, ids, _, _ = await book_and_pay(platform, 85)
-        second = (await platform.service.base.ports.queries.registration(ids[1])).event
+        second_event = (await platform.service.base.ports.queries.registration(ids[1])).event
         member, series = (
             await sign_in(),
             (await platform.organizer.get("/v1/series")).json()["items"][0]["id"],
         )
         page = await member.open(f"/console/series/{series}/money")
-        assert ("€85<" in page, "€65<" in page) == (True, True)
-        page = await member.open(f"/console/series/{series}/later?what=cancel&event={second}")
+        assert "€85<" in page
+        assert "€65<" in page
+        page = await member.open(f"/console/series/{series}/later?what=cancel&event={second_event}")
         assert "Refund €60 " in words_on(page)
 
 
@@ -333,4 +336,5 @@ async def test_dates_that_are_over_are_not_offered_for_cancelling():
         assert "Cancel all dates" in await (await sign_in()).open(path)
         wall_clock.move_to("2031-06-01T12:00", "UTC")
         page = await (await sign_in(Role.MANAGER)).open(path)
-        assert ("Ada Lovelace" in page, "Cancel all dates" in page) == (True, False)
+        assert "Ada Lovelace" in page
+        assert "Cancel all dates" not in page

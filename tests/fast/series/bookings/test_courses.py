@@ -62,7 +62,8 @@ async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
         assert (await platform.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200
         await wait_for_series(platform, series)
         review = await platform.public.post(page, data=form)
-        assert (review.status_code, "Nothing is booked yet." in review.text) == (409, True)
+        assert review.status_code == 409
+        assert "Nothing is booked yet." in review.text
         assert "Total €175.00" in words_on(review.text)
         form = hidden_inputs(review.text) | ADA
         await set_price(platform, events[0], 3000)
@@ -89,7 +90,8 @@ async def test_course_cannot_be_booked_while_only_one_date_is_open():
         assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
         assert (await platform.register(events[0])).status_code == 409
         page = (await platform.public.get(f"/e/acme/{series}")).text
-        assert ("not on sale yet" in page, "Book the course" in page) == (True, False)
+        assert "not on sale yet" in page
+        assert "Book the course" not in page
 
 
 async def test_course_cannot_be_booked_while_its_first_date_is_a_draft():
@@ -206,7 +208,8 @@ async def test_course_mail_has_venue_payment_and_contact_details():
         text = " ".join(mail.get_body(("plain",)).get_content().split())
         for part in ("The old mill", "To pay at the door: €150", "Questions? Just reply."):
             assert part in text
-        assert ("clay@example.org" in mail["reply-to"], "refund" in text) == (True, False)
+        assert "clay@example.org" in mail["reply-to"]
+        assert "refund" not in text
         assert "Imprint: https://example.org/imprint" in text
 
 
@@ -223,7 +226,9 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
         assert "Your other dates are not affected." in (await platform.public.get(f"/r/{links[0]}")).text
         page = (await platform.public.get(f"/r/{links[1]}")).text
         assert re.findall(r"(\d+ \w+) 2031, 19:00 Cancelled", words_on(page)) == ["18 March"]
-        assert ("€125" in page, "€150" in page, "Give back all dates" in page) == (True, False, True)
+        assert "€125" in page
+        assert "€150" not in page
+        assert "Give back all dates" in page
         left = (await platform.public.get(f"/v1/registrations/{links[1]}/dates")).json()
         assert (len(left["dates"]), left["total_minor"], left["due_minor"]) == (5, 12500, 12500)
         path = f"/v1/registrations/{left['dates'][0]['registration']}/dates/payments"
@@ -261,7 +266,8 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
             ({"n.std": "0", "n.child": ""}, "Please choose a ticket."),
         ):
             html = (await platform.public.get(page, params=chosen | invalid_selection)).text
-            assert (message in html, 'name="email"' in html) == (True, False)
+            assert message in html
+            assert 'name="email"' not in html
         html = (await platform.public.get(page, params=chosen)).text
         assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(html)
         assert "Total €70.00" in words_on(html)
@@ -306,7 +312,8 @@ async def test_excluded_date_keeps_its_registrations_and_is_off_sale_until_resto
         assert (excluded["status"], excluded["taken"]) == ("closed", 1)
         for page in ("", "/dates", "/calendar.ics"):
             html = (await platform.public.get(f"/e/acme/{series}{page}")).text
-            assert (events[1] in html, "25 March" in html.replace("\xa0", " ")) == (False, False), page
+            assert events[1] not in html, page
+            assert "25 March" not in html.replace("\xa0", " "), page
         others = booking([events[0], *events[2:]], "Bo", payment="at_door")
         assert (await book(platform, others)).json()["state"] == "confirmed"
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})

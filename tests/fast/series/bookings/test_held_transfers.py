@@ -65,12 +65,14 @@ async def test_page_mail_and_invoice_ask_for_one_transfer():
         reference = reference_on(page)
         ((_, mail),) = mails(platform)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
-        assert (request in text, reference in text) == (True, True)
+        assert request in text
+        assert reference in text
         first, *_ = await last_orders(platform, events)
         invoice = text_of_pdf(
             (await platform.organizer.get(f"/v1/registrations/{first['id']}/invoices/1/pdf")).content
         )
-        assert ("Please pay €75.00" in invoice, reference in invoice) == (True, True)
+        assert "Please pay €75.00" in invoice
+        assert reference in invoice
         assert await statuses(platform, events) == ["held"] * 3
 
 

@@ -51,4 +51,5 @@ async def test_a_cancelled_course_is_refunded_less_its_fee(rules):
             await platform.organizer.post(f"{path}/payments", json={"amount_minor": -15001})
         ).status_code == 422
         refunded = (await platform.organizer.post(f"{path}/payments", json={"amount_minor": -7500})).json()
-        assert ("refund" in refunded, await balances(platform, ids)) == (False, [1250] * 6)
+        assert "refund" not in refunded
+        assert await balances(platform, ids) == [1250] * 6

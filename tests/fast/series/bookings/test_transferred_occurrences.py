@@ -74,7 +74,8 @@ async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(who
         mail = mails(platform)[-1][1]
         text = mail.get_body(("plain",)).get_content()
         assert "ada@example.org" in mail["to"]
-        assert ("received €150" in text, "To pay" in text) == (True, False)
+        assert "received €150" in text
+        assert "To pay" not in text
         assert text.count("Tuesday") == 5 or "5 dates" in text
 
 

@@ -274,11 +274,13 @@ async def test_pass_page_books_a_date_and_shows_the_remaining_visits():
         assert f'value="{date}"' not in page
         ticket = re.search(r'"row-link" href="/r/(r1\w+)', page)[1]
         text = (await platform.public.get(f"/r/{ticket}?lang=en")).text
-        assert ("You’re going" in text, "Paid with a pass" in text) == (True, True)
+        assert "You’re going" in text
+        assert "Paid with a pass" in text
         refused = await platform.public.post(
             f"/r/{link}/visits?lang=en", data=form | {"key": new_idempotency_key()}
         )
-        assert (refused.status_code, "Sold out" in refused.text) == (409, True)
+        assert refused.status_code == 409
+        assert "Sold out" in refused.text
 
 
 async def test_pass_title_is_localized_even_if_the_series_title_is_not():
@@ -297,7 +299,8 @@ async def test_pages_warn_when_fewer_dates_remain_than_visits():
         assert "Only 2 more dates are planned" in (await platform.public.get(page)).text
         wall_clock.advance(20 * limits.DAY_MS)
         text = (await platform.public.get(f"/r/{link}")).text
-        assert ("No further dates are planned" in text, 'name="event"' in text) == (True, False)
+        assert "No further dates are planned" in text
+        assert 'name="event"' not in text
         assert "This event is over" in (await platform.public.get(f"/r/{visit}")).text
         wall_clock.advance(60 * 31 * limits.DAY_MS)
         assert (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
@@ -326,7 +329,8 @@ async def test_cancelling_all_dates_notifies_holders_and_stops_pass_sales():
             return mails(platform)[-1][1].get_body(("plain",)).get_content()
 
         moved = await mail_after_change(event=dates[2], patch={"venue": "Quay 12"})
-        assert ("Quay 12" in moved, "full price" in moved) == (True, False)
+        assert "Quay 12" in moved
+        assert "full price" not in moved
         assert "The visit returns to your pass." in await mail_after_change(event=dates[2], what="cancel")
         for page in (f"/e/acme/{series}", f"/e/{sale}"):
             assert "Only 2 more dates are planned" in (await platform.public.get(page)).text
@@ -369,8 +373,10 @@ async def test_pass_shows_availability_only_for_its_ticket_type():
             assert "Reduced: any dates" in (await platform.public.get(f"/e/{path}?lang=en")).text, path
         link, first = await buy_pass(platform, sale), (await dates_of(platform, series))[0]["event"]
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
-        assert (first in page, " · Reduced" in page) == (True, True)
-        assert ("1 left" in page, "15 left" in page) == (True, False)
+        assert first in page
+        assert " · Reduced" in page
+        assert "1 left" in page
+        assert "15 left" not in page
         assert (await platform.register(first, person("Bo", category="reduced"))).status_code == 201
         assert first not in (await platform.public.get(f"/r/{link}?lang=en")).text
 
@@ -454,7 +460,8 @@ async def test_test_mode_pass_says_that_it_cannot_book_dates():
         await platform.public.get(f"/r/{link}/paid")
         page = (await platform.public.get(f"/r/{link}?lang=en&all=1")).text
         assert "3 of 3 visits left" in page
-        assert ("pass can’t book dates." in page, 'name="event"' in page) == (True, False)
+        assert "pass can’t book dates." in page
+        assert 'name="event"' not in page
 
 
 async def change_later_dates(platform, series, **change):
@@ -601,4 +608,5 @@ async def test_bank_transfer_cutoff_does_not_apply_to_passes():
         _, sale = await create_pass_sale(platform, payment=payment)
         assert await buy_pass(platform, sale)
         page = (await platform.public.get(f"/e/{sale}?step=details")).text
-        assert ("bank transfer" in page, "before the event" in page) == (True, False)
+        assert "bank transfer" in page
+        assert "before the event" not in page

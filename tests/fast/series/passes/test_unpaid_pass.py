@@ -16,4 +16,5 @@ async def test_unpaid_pass_refusal_mentions_payment_and_not_check_in():
         occurrence = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"][0]["event"]
         refusal = (await book(platform, link, occurrence)).json()
         assert refusal["type"].endswith("not_confirmed")
-        assert ("paid" in refusal["detail"], "checked in" in refusal["detail"]) == (True, False)
+        assert "paid" in refusal["detail"]
+        assert "checked in" not in refusal["detail"]

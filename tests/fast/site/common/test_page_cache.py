@@ -150,7 +150,8 @@ async def test_rate_limited_page_reloads_itself_and_assets_are_exempt():
     ) as platform:
         await platform.public.get("/")
         page = await platform.public.get("/")
-        assert (page.status_code, 'role="alert"' in page.text) == (429, False)
+        assert page.status_code == 429
+        assert 'role="alert"' not in page.text
         assert int(page.headers["refresh"]) >= int(page.headers["retry-after"])
         style = await platform.public.get("/assets/kit.css", headers={"accept-encoding": "gzip"})
         assert (style.headers["content-encoding"], style.headers["vary"]) == ("gzip", "Accept-Encoding")

@@ -67,14 +67,13 @@ async def test_invalid_or_too_low_price_shows_a_field_error_and_keeps_the_input(
         assert response.status_code == 422
         assert 'id="s0.price.conf-error">This is not an amount: write it like 12.50' in response.text
         response = await submit_order_form(platform, event, **{"s0.price.conf": "12.500"})
-        assert (response.status_code, "can mean two amounts" in response.text) == (422, True)
+        assert response.status_code == 422
+        assert "can mean two amounts" in response.text
         response = await submit_order_form(platform, event, **{"s0.price.conf": "-12"})
         assert response.status_code == 422
         response = await submit_order_form(platform, event, **{"s0.price.conf": "9"})
-        assert (response.status_code, 'conf-error">Please enter at least €10.' in response.text) == (
-            422,
-            True,
-        )
+        assert response.status_code == 422
+        assert 'conf-error">Please enter at least €10.' in response.text
         assert 'value="9"' in response.text
 
 

@@ -52,7 +52,9 @@ async def test_page_with_a_fillable_form_counts_down_without_reloading():
     async with running_platform() as platform:
         event = await platform.open_event(windows=[{"opens_at": timestamp_in(platform, 3600)}])
         page = (await platform.public.get(f"/e/{event}")).text
-        assert ("countdown.js" in page, "data-fetches" in page, refresh_s(page)) == (True, False, None)
+        assert "countdown.js" in page
+        assert "data-fetches" not in page
+        assert refresh_s(page) is None
         assert "countdown" not in (await platform.public.get(f"/e/{await platform.open_event()}")).text
 
 

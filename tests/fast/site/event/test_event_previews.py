@@ -11,7 +11,8 @@ async def test_preview_link_shows_the_draft_and_redirects_once_it_is_open():
         url = (await platform.organizer.post(path)).json()["url"]
         assert (await platform.organizer.post(path)).json()["url"] == url
         page = await platform.public.get(url)
-        assert (page.status_code, "Preview. Nobody can register" in page.text) == (200, True)
+        assert page.status_code == 200
+        assert "Preview. Nobody can register" in page.text
         assert "disabled>Continue<" in page.text
         assert (await platform.public.get(f"/e/{event}")).status_code == 404
         await platform.organizer.post(f"/v1/events/{event}/open")

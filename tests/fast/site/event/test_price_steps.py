@@ -98,7 +98,8 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
         assert by_script.json()["refusal"] == "price_refused"
         fields = {"n.std": "2", "code": "half"}
         review = await submit_form(platform, f"/e/{event}", page, **fields)
-        assert (review.status_code, "€30.00" in review.text) == (409, True)
+        assert review.status_code == 409
+        assert "€30.00" in review.text
         assert (await submit_form(platform, f"/e/{event}", review.text, **fields)).status_code == 303
         assert await prices(platform, event) == [1000, 2000]
 
@@ -111,7 +112,8 @@ async def test_price_steps_are_applied_per_date_in_a_booking():
         assert "€110.00<" in page
         await platform.register(events[1], person("Eve", category="early"))
         review = await submit_form(platform, path, page)
-        assert (review.status_code, "€115.00<" in review.text) == (409, True)
+        assert review.status_code == 409
+        assert "€115.00<" in review.text
         assert (await submit_form(platform, path, review.text)).status_code == 303
         assert [await prices(platform, event) for event in events[:3]] == [
             [2000] * 2,
@@ -126,7 +128,8 @@ async def test_chosen_price_applies_to_all_dates_and_a_higher_total_is_reviewed(
         path, page = await order_form(platform, series, events[:3], std=1)
         assert 'name="s0.price.std"' in page
         review = await submit_form(platform, path, page, **{"s0.price.std": "30"})
-        assert (review.status_code, "€90.00<" in review.text) == (409, True)
+        assert review.status_code == 409
+        assert "€90.00<" in review.text
         assert (await submit_form(platform, path, page, **{"s0.price.std": "7"})).status_code == 303
         assert [await prices(platform, event) for event in events[:3]] == [[700]] * 3
 

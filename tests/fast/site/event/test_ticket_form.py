@@ -145,7 +145,8 @@ async def test_code_with_too_few_uses_is_not_reported_as_used_up():
             return response.status_code, response.text
 
         status, page = await send(await details(platform, event, "code=vip"), 2)
-        assert (status, "used up" in page) == (403, False)
+        assert status == 403
+        assert "used up" not in page
         assert "cover that many tickets." in page
         status, _ = await send(page, 1)
         assert status == 303

@@ -101,8 +101,10 @@ async def test_email_change_takes_effect_after_confirmation():
         assert "E-mail address changed." in new
         assert "gmial" not in new
         before = await platform.public.get(f"/r/{link}")
-        assert (before.status_code, "a new e-mail address" in before.text) == (410, True)
-        assert ("Find my tickets" in before.text, "copied" in before.text) == (True, False)
+        assert before.status_code == 410
+        assert "a new e-mail address" in before.text
+        assert "Find my tickets" in before.text
+        assert "copied" not in before.text
         _, (recipient, mail) = mails(platform)
         assert recipient == "ada@gmial.com"
         assert "ada@gmail.com" not in mail.as_string()
@@ -148,7 +150,8 @@ async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, m
         assert ("data-under-way" in page) is (status is NoticeStatus.PENDING)
         for wrong in (path.replace(link, other), path[:-9], f"{path}é"):
             page = await platform.public.get(wrong)
-            assert (page.status_code, "ada@example.com" in page.text) == (200, False)
+            assert page.status_code == 200
+            assert "ada@example.com" not in page.text
         assert (await platform.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
 
 
@@ -294,7 +297,8 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         for email in ("bob", "Bob@gmial.com"):
             typed = {"key": new_idempotency_key(), "seat": str(numbers[1]), "email": email}
             wrong = await platform.public.post(f"{path}/friend", data=typed)
-            assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
+            assert wrong.status_code == 422
+            assert 'aria-invalid="true"' in wrong.text
         typed |= {"key": new_idempotency_key(), "email": "bob@gmail.com"}
         for _ in range(2):
             confirmed = await platform.public.post(f"{path}/friend", data=typed, follow_redirects=True)

@@ -92,7 +92,8 @@ async def test_waitlist_page_shows_the_position_and_that_payment_comes_later():
         assert "You’re next in line." in next_one
         assert "You’re number 2 in line." in last
         for text in (next_one, last):
-            assert (rule in text, "You pay only if you get a ticket." in text) == (False, True)
+            assert rule not in text
+            assert "You pay only if you get a ticket." in text
 
 
 async def test_page_shows_bank_account_reference_and_deadline():
@@ -372,7 +373,8 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         late = {"key": new_idempotency_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
         for overrides in ({}, {"redraw": "de"}):
             second = await platform.public.post(f"{ticket_path}/change?lang=en", data=late | overrides)
-            assert (second.status_code, "Someone else has claimed this ticket" in second.text) == (409, True)
+            assert second.status_code == 409
+            assert "Someone else has claimed this ticket" in second.text
             assert "Byron" not in second.text and 'name="name"' not in second.text
         assert (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
         twice = await platform.public.post(
@@ -436,4 +438,5 @@ async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
             ] == f"{ticket_path}?lang=en"
         for dialog in ("cancel", "details", "offer"):
             text = words_on(await read(platform, f"{ticket_path}/{dialog}"))
-            assert ("Conference" in text, "ada" in text.lower()) == (True, False)
+            assert "Conference" in text
+            assert "ada" not in text.lower()

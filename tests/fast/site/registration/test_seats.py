@@ -108,7 +108,8 @@ async def test_seats_in_a_large_hall_are_changed_without_a_script():
         assert "Stalls/20/2" not in page.text
         rear = {"hall_part": "Stalls 11\N{EN DASH}20", "redraw": "spots"}
         page = await platform.public.post(path, data=Outline(page.text).values | rear)
-        assert ('"Stalls/20/1"' in page.text, '"Stalls/20/2"' in page.text) == (False, True)
+        assert '"Stalls/20/1"' not in page.text
+        assert '"Stalls/20/2"' in page.text
         for seat, status in (("Stalls/20/1", 409), ("Stalls/20/2", 303)):
             page = await platform.public.post(path, data=Outline(page.text).values | {"spot.2": seat})
             assert page.status_code == status

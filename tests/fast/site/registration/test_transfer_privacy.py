@@ -133,20 +133,16 @@ async def test_payer_gets_the_refund_after_the_new_holder_rebooks_and_cancels(wa
         await harness.page("bo", bo_link)
         await harness.post(bo_link, "cancel")
         mail = (await harness.mails())["ada"]
-        assert ("To be refunded: €20" in mail, "25 March 2031" in mail, link_in(mail)) == (
-            True,
-            True,
-            ada_link,
-        )
+        assert "To be refunded: €20" in mail
+        assert "25 March 2031" in mail
+        assert link_in(mail) == ada_link
         assert (
             await harness.platform.public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303
         assert "You get €20 back By bank transfer to DE89" in await harness.page("ada", ada_link)
         assert "You get €" not in await harness.page("bo", bo_link)
-        assert (bo_link in " ".join(harness.seen["ada"]), ada_link in " ".join(harness.seen["bo"])) == (
-            False,
-            False,
-        )
+        assert bo_link not in " ".join(harness.seen["ada"])
+        assert ada_link not in " ".join(harness.seen["bo"])
 
 
 async def test_an_order_link_opens_nothing_but_the_order():
@@ -188,7 +184,8 @@ async def test_the_buyer_corrects_their_invoice_with_the_order_link():
         await harness.wait_for_document_mail(ada_link, 3)
         assert len(harness.seen["bo"]) == 1
         export = await harness.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
-        assert ("Analytical Engines" in export.text, BO["name"] in export.text) == (True, False)
+        assert "Analytical Engines" in export.text
+        assert BO["name"] not in export.text
 
 
 async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
@@ -271,7 +268,8 @@ async def test_erasing_a_former_holders_guest_keeps_the_former_holder():
         assert GUEST["name"] in str(await former_holders_data(harness, registration))
         await erase(harness, GUEST)
         person = await former_holders_data(harness, registration)
-        assert (person.name, GUEST["name"] in str(person)) == (ADA["name"], False)
+        assert person.name == ADA["name"]
+        assert GUEST["name"] not in str(person)
 
 
 async def test_answer_deletion_covers_former_holders_but_keeps_their_names():

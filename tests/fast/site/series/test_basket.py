@@ -176,7 +176,8 @@ async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkey
 
         monkeypatch.setattr(BookingOperations, "create_booking", after_a_new_price)
         refused = await submit(platform, path, page)
-        assert (refused.status_code, "Total €61.00" in words_on(refused.text)) == (409, True)
+        assert refused.status_code == 409
+        assert "Total €61.00" in words_on(refused.text)
         assert [(await platform.ledger.event(event)).pools[0].taken for event in events] == [0] * 3
         assert (await submit(platform, path, refused.text)).status_code == 303
 
@@ -221,7 +222,8 @@ async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
         path, events = await three_dates(platform, **YOGA | {"categories": [STANDARD, box]})
         await platform.register(events[0], person("Bo", category="box"))
         page = await details_page(platform, path, {"n.box": 1})
-        assert ("19:00: only 0 left." in words_on(page), 'name="email"' in page) == (True, False)
+        assert "19:00: only 0 left." in words_on(page)
+        assert 'name="email"' not in page
 
 
 async def test_a_question_of_only_one_date_is_asked_for_that_date():

@@ -116,8 +116,10 @@ async def test_page_of_a_paid_course_shows_the_total_of_all_dates():
         assert (await platform.organizer.post(path, json={"amount_minor": 15000})).is_success
         page = await read(platform, f"/r/{link}")
         assert re.findall(r"(€\d+) paid", page) == ["€150"]
-        assert ("For all 6 dates" in page, "this date only" in page) == (True, False)
-        assert ("To add the dates to your calendar" in text, "To update" in text) == (True, False)
+        assert "For all 6 dates" in page
+        assert "this date only" not in page
+        assert "To add the dates to your calendar" in text
+        assert "To update" not in text
 
 
 async def test_an_unpaid_booking_counts_the_tickets_of_all_dates():

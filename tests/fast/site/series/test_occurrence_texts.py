@@ -62,7 +62,8 @@ async def test_a_full_course_offers_no_waitlist():
         )
         assert (await book(platform, booking(events, payment="at_door"))).is_success
         page = await fetch_html(platform, f"/e/acme/{series}")
-        assert ("The course is full." in page, "Waitlist" in page) == (True, False)
+        assert "The course is full." in page
+        assert "Waitlist" not in page
         assert "Waitlist" not in await fetch_html(platform, f"/e/{events[1]}")
 
 
@@ -73,10 +74,13 @@ async def test_a_course_says_that_it_has_begun_or_is_over():
         for local in ("2031-03-19T12:00", "2031-04-22T20:00"):
             freeze_clock_at(platform, local)
             page = await fetch_html(platform, f"/e/acme/{series}")
-            assert ("The course has already started" in page, " left<" in page) == (True, False)
+            assert "The course has already started" in page
+            assert " left<" not in page
         freeze_clock_at(platform, "2031-06-01T12:00")
         page = await fetch_html(platform, f"/e/acme/{series}")
-        assert ("no more dates" in page, "already started" in page, "planned" in page) == (True, False, False)
+        assert "no more dates" in page
+        assert "already started" not in page
+        assert "planned" not in page
         assert "at the door" not in await fetch_html(platform, f"/r/{link}?all=1")
 
 
@@ -103,7 +107,8 @@ async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
         assert "You get back" not in sums(await fetch_html(platform, page_path))
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         page = await fetch_html(platform, page_path)
-        assert ("Choose another date" in page, "Get €25 back" in page) == (True, True)
+        assert "Choose another date" in page
+        assert "Get €25 back" in page
         assert "yet to decide" not in page
         for _ in range(2):
             assert (
@@ -111,7 +116,8 @@ async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
             ).is_redirect
         page = await fetch_html(platform, page_path)
         assert sums(page)["You get back"] == "€25.00"
-        assert ("Which account should it go to?" in page, "/money-back" in page) == (True, False)
+        assert "Which account should it go to?" in page
+        assert "/money-back" not in page
 
 
 async def test_claimed_refund_of_an_online_payment_is_sent_automatically():
@@ -157,7 +163,8 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
         )
         links = [(await visit(platform, pass_link, item)).json()["link"] for item in events[:2]]
         page = await fetch_html(platform, f"/r/{links[0]}")
-        assert (f"/r/{pass_link}?" in page, "is back on your pass" in page) == (True, False)
+        assert f"/r/{pass_link}?" in page
+        assert "is back on your pass" not in page
         assert (await post_as_holder(platform, links[0], "cancel")).is_success
         assert (await platform.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
 
@@ -195,7 +202,8 @@ async def test_cancelled_held_date_links_to_the_payment_for_the_other_dates():
         links = [item["link"] for item in (await book(platform, booking(events))).json()["dates"]]
         assert (await post_as_holder(platform, links[0], "cancel")).is_success
         page = await fetch_html(platform, f"/r/{links[0]}")
-        assert (f"/r/{links[1]}/pay" in page, "now for 2 dates" in page) == (True, True)
+        assert f"/r/{links[1]}/pay" in page
+        assert "now for 2 dates" in page
 
 
 async def test_check_in_for_the_wrong_date_reports_the_tickets_date():
