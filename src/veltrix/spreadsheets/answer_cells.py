@@ -174,10 +174,10 @@ def _parse_phone(text: str) -> str | None:
     """The phone number in a cell without surrounding text, also if a spreadsheet wrote it in scientific
     notation. Raises `AmbiguousCell` if that lost digits."""
     if match := _SCIENTIFIC.fullmatch(text.strip()):
-        whole, rest, exponent = match[1], match[2] or "", int(match[3])
-        if len(rest) < exponent - 1:  # one zero at the end may be right, several are not
+        first_digit, decimals, exponent = match[1], match[2] or "", int(match[3])
+        if len(decimals) < exponent - 1:  # more than one padded zero suggests rounding
             raise AmbiguousCell("lost_digits")
-        return whole + rest.ljust(exponent, "0")
+        return first_digit + decimals.ljust(exponent, "0")
     return find_phone_number(text)
 
 
@@ -190,8 +190,8 @@ def extract_email(text: str) -> str:
 def unescape_cell(text: str) -> str:
     """A cell without the apostrophe that Veltrix's CSV exports put before text that looks like a formula or
     number."""
-    guarded = len(text) > 1 and text[0] == "'" and (text[1] in "=+-@" or _NUMERIC.fullmatch(text[1:]))
-    return text[1:] if guarded else text
+    is_escaped = len(text) > 1 and text[0] == "'" and (text[1] in "=+-@" or _NUMERIC.fullmatch(text[1:]))
+    return text[1:] if is_escaped else text
 
 
 def comparison_key(text: str) -> str:
@@ -210,13 +210,13 @@ def keys_by_text(labels_by_key: Mapping[str, Iterable[Any]]) -> dict[str, str]:
     """A lookup from normalized label to key. A label that several keys share is left out, unless it is a key
     itself."""
     keys: dict[str, str] = {}
-    shared = set()
+    ambiguous = set()
     for key, texts in labels_by_key.items():
         for spelling in {
             comparison_key(variant) for text in texts for variant in (text, fold_with_umlauts(text))
         }:
-            shared |= {spelling} & keys.keys()
+            ambiguous |= {spelling} & keys.keys()
             keys[spelling] = key
-    return {text: key for text, key in keys.items() if text not in shared | {""}} | {
+    return {text: key for text, key in keys.items() if text not in ambiguous | {""}} | {
         comparison_key(key): key for key in labels_by_key
     }

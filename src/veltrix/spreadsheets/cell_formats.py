@@ -42,21 +42,21 @@ def _local_name(name: str) -> str:
 
 
 def _code_formats(archive: zipfile.ZipFile) -> dict[str, str]:
-    """The number formats that display a code rather than a quantity, by style index."""
-    codes: dict[str, str] = {}
-    styles: dict[str, str] = {}
+    """Return the number formats that add leading zeros or a plus sign, by style index."""
+    formats_by_id: dict[str, str] = {}
+    formats_by_style: dict[str, str] = {}
     for part in ElementTree.fromstring(archive.read("xl/styles.xml")):  # noqa: S314 - in a limited process
         if _local_name(part.tag) == "numFmts":
-            codes = {
+            formats_by_id = {
                 number_format.get("numFmtId", ""): number_format.get("formatCode", "")
                 for number_format in part
             }
         elif _local_name(part.tag) == "cellXfs":
             for number, style in enumerate(part):
-                code = codes.get(style.get("numFmtId", ""), "").split(";")[0]
-                if _CODE_FORMAT.fullmatch(_LITERAL.sub("\x01", code)):
-                    styles[str(number)] = code
-    return styles
+                pattern = formats_by_id.get(style.get("numFmtId", ""), "").split(";")[0]
+                if _CODE_FORMAT.fullmatch(_LITERAL.sub("\x01", pattern)):
+                    formats_by_style[str(number)] = pattern
+    return formats_by_style
 
 
 def _sheet_path(archive: zipfile.ZipFile, sheet: str) -> str:
@@ -76,6 +76,7 @@ def _sheet_path(archive: zipfile.ZipFile, sheet: str) -> str:
 
 def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str]) -> DisplayedCells:
     cells: dict[tuple[int, int], str] = {}
+    # `position` is the current [row, column].
     position, style, value = [-1, -1], "", None
 
     def begin(name: str, attributes: dict[str, str]) -> None:
@@ -118,12 +119,12 @@ def apply_number_format(value: str, number_format: str) -> str:
         return ""
     digits, reversed_chars = list(str(int(number))), []
     parts = re.findall(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].|.', number_format.split(";", maxsplit=1)[0])
-    first = next((index for index, part in enumerate(parts) if part in ("0", "#")), 0)
+    first_digit_index = next((index for index, part in enumerate(parts) if part in ("0", "#")), 0)
     for index in range(len(parts) - 1, -1, -1):
         part = parts[index]
         if part in ("0", "#"):
             reversed_chars.append(digits.pop() if digits else "0" if part == "0" else "")
-            if index == first:
+            if index == first_digit_index:
                 reversed_chars.extend(reversed(digits))
         elif not part.startswith(("[", "_", "*")):
             reversed_chars.append(part.strip('"') if part[0] == '"' else part[-1])

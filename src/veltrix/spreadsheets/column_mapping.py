@@ -175,21 +175,21 @@ class HeadingMatcher:
         is_text = any(map(str.isalpha, cell)) and "@" not in cell
         return is_text and not self.is_ticket(cell) and layout_key(cell) not in self._meanings
 
-    def fields(self, heading: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
+    def fields(self, header_row: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
         """Return the field of each column, or None for an unrecognized column.
 
         In order of precedence, a heading is matched by a known product's layout, by the `field` method, by
         the ordinary layout, and by heuristics that the rows in `samples` must confirm.
         """
-        heading = heading[: limits.SPREADSHEET_COLUMNS_MAX]
-        fields = [self.field(text) for text in heading]
-        if exported_columns.is_export(heading):
+        header_row = header_row[: limits.SPREADSHEET_COLUMNS_MAX]
+        fields = [self.field(text) for text in header_row]
+        if exported_columns.is_export(header_row):
             return [
                 text if text in self._place_fields else name
-                for text, name in zip(heading, fields, strict=True)
+                for text, name in zip(header_row, fields, strict=True)
             ]
-        keys, layout = [layout_key(text) for text in heading], recognize_layout(heading)
-        columns = [filled_cells(samples, index) for index in range(len(heading))]
+        keys, layout = [layout_key(text) for text in header_row], recognize_layout(header_row)
+        columns = [filled_cells(samples, index) for index in range(len(header_row))]
         self._drop_implausible(fields, columns)
         # Only the layouts of known products have a name.
         if layout.name:
@@ -204,21 +204,24 @@ class HeadingMatcher:
             unused = {key: index for index, key in reversed(list(enumerate(keys))) if fields[index] is None}
             if name not in fields and (key := next((key for key in candidates if key in unused), None)):
                 fields[unused[key]] = name
-        if _OWN_NAME_FIELDS.isdisjoint(fields) and (index := self._name_column(heading, columns)) is not None:
+        if (
+            _OWN_NAME_FIELDS.isdisjoint(fields)
+            and (index := self._name_column(header_row, columns)) is not None
+        ):
             fields[index] = "name"
         if not layout.name:
-            self._add_by_stem(fields, heading, columns, len(samples))
-            self._add_by_topic(fields, heading, columns, len(samples))
+            self._add_by_stem(fields, header_row, columns, len(samples))
+            self._add_by_topic(fields, header_row, columns, len(samples))
         return fields
 
     def _add_by_stem(
-        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], row_count: int
+        self, fields: list[str | None], header_row: list[str], columns: Sequence[list[str]], row_count: int
     ) -> None:
         """Assign unmapped columns by the word stems of their headings, if the sample cells agree.
 
         Samples may be empty for cancellations and payments, but not for addresses.
         """
-        for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
+        for index, (text, cells) in enumerate(zip(header_row, columns, strict=True)):
             if fields[index] is not None:
                 continue
             name = field_by_stem(text)
@@ -244,10 +247,10 @@ class HeadingMatcher:
             if cells and (is_number or is_no_address):
                 fields[index] = None
 
-    def _name_column(self, heading: list[str], columns: Sequence[list[str]]) -> int | None:
+    def _name_column(self, header_row: list[str], columns: Sequence[list[str]]) -> int | None:
         """Return the most likely name column among those with vague headings. Guest names rank last."""
-        ranks = {}
-        for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
+        ranks = {}  # by column index: (is empty, preference of the heading); the lowest wins
+        for index, (text, cells) in enumerate(zip(header_row, columns, strict=True)):
             key = layout_key(text)
             if key in _VAGUE_NAMES and (not cells or mostly(self.is_name, cells)):
                 ranks[index] = (not cells, _VAGUE_NAMES.index(key))
@@ -256,29 +259,32 @@ class HeadingMatcher:
         return min(ranks, key=ranks.__getitem__, default=None)
 
     def _add_by_topic(
-        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], row_count: int
+        self, fields: list[str | None], header_row: list[str], columns: Sequence[list[str]], row_count: int
     ) -> None:
         """Assign unmapped columns by topic: counts of people become quantities, and attendance answers the
         status.
         """
-        counts: dict[Topic, int] = {}
-        for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
+        column_by_topic: dict[Topic, int] = {}
+        for index, (text, cells) in enumerate(zip(header_row, columns, strict=True)):
             topic = topic_of(text) if fields[index] is None else None
             if topic in COUNTED and are_counts(cells):
-                counts.setdefault(topic, index)
+                column_by_topic.setdefault(topic, index)
             elif topic is Topic.ATTENDING and "status" not in fields and mostly(self._is_status, cells):
                 fields[index] = "status"
         if "quantity" in fields:
             return
-        if Topic.PEOPLE in counts:  # the total includes the other counts
-            fields[counts[Topic.PEOPLE]] = "quantity"
-        elif Topic.ADULTS in counts:
-            fields[counts[Topic.ADULTS]] = "quantity"
-            if Topic.CHILDREN in counts and "guests" not in fields:
-                fields[counts[Topic.CHILDREN]] = "guests"
-        elif Topic.GUESTS in counts and "guests" not in fields:
-            cells = columns[counts[Topic.GUESTS]]  # never 0 or empty: it includes the respondent
-            fields[counts[Topic.GUESTS]] = "guests" if "0" in cells or len(cells) < row_count else "quantity"
+        if Topic.PEOPLE in column_by_topic:  # the total includes the other counts
+            fields[column_by_topic[Topic.PEOPLE]] = "quantity"
+        elif Topic.ADULTS in column_by_topic:
+            fields[column_by_topic[Topic.ADULTS]] = "quantity"
+            if Topic.CHILDREN in column_by_topic and "guests" not in fields:
+                fields[column_by_topic[Topic.CHILDREN]] = "guests"
+        elif Topic.GUESTS in column_by_topic and "guests" not in fields:
+            cells = columns[column_by_topic[Topic.GUESTS]]
+            # A guest count that is never 0 or empty includes the respondent, so it is the quantity.
+            fields[column_by_topic[Topic.GUESTS]] = (
+                "guests" if "0" in cells or len(cells) < row_count else "quantity"
+            )
 
     def _is_status(self, cell: str) -> bool:
         return status_meaning(cell, self._meanings) is not None
@@ -339,74 +345,72 @@ def filled_cells(rows: Iterable[list[str]], index: int) -> list[str]:
     return [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
 
 
-def add_export_columns(columns: ColumnMapping, heading: list[str]) -> None:
+def add_export_columns(columns: ColumnMapping, header_row: list[str]) -> None:
     """If the file is a Veltrix export, also map the columns with a row's registration id, status and
     contact."""
-    if exported_columns.is_export(heading):
-        for index, cell in enumerate(heading):
+    if exported_columns.is_export(header_row):
+        for index, cell in enumerate(header_row):
             if cell.strip() in exported_columns.ROW_IDENTITY_COLUMNS:
                 columns.fields.setdefault(cell.strip(), index)
 
 
-def explicit_mapping(heading: list[str], fields: Mapping[str, str]) -> ColumnMapping:
+def explicit_mapping(header_row: list[str], fields: Mapping[str, str]) -> ColumnMapping:
     """The mapping that the organizer chose; `fields` is keyed by column letter."""
-    mapping = ColumnMapping(width=len(heading))
+    mapping = ColumnMapping(width=len(header_row))
     for column, name in fields.items():
         index = column_index(column)
-        heading_text = heading[index].strip() if index < len(heading) else ""
+        heading_text = header_row[index].strip() if index < len(header_row) else ""
         mapping.fields[name], mapping.headings[name] = index, heading_text or column
         mapping.width = max(mapping.width, index + 1)
     used = set(mapping.fields.values())
-    mapping.ignored = [text for index, text in enumerate(heading) if text.strip() and index not in used]
+    mapping.ignored = [text for index, text in enumerate(header_row) if text.strip() and index not in used]
     return mapping
 
 
 def guess_fields(
-    headings: HeadingMatcher, heading: list[str], rows: list[list[str]], *, names_by_cells: bool = True
+    matcher: HeadingMatcher, header_row: list[str], rows: list[list[str]], *, names_by_cells: bool = True
 ) -> list[str | None]:
     """Guess the field of each column from its heading and cells.
 
     With `names_by_cells`, a column whose cells look like full names may become the name column whatever its
     heading.
     """
-    heading, fields = heading[: limits.SPREADSHEET_COLUMNS_MAX], list[str | None]()
-    is_free_form = not (exported_columns.is_export(heading) or recognize_layout(heading).name)
+    header_row, fields = header_row[: limits.SPREADSHEET_COLUMNS_MAX], list[str | None]()
+    is_free_form = not (exported_columns.is_export(header_row) or recognize_layout(header_row).name)
     if is_free_form:
-        heading = _without_account_columns(heading, rows)
-    for name in headings.fields(heading, rows):
+        header_row = _without_account_columns(header_row, rows)
+    for name in matcher.fields(header_row, rows):
         fields.append(None if name in fields else name)
-    for index, text in enumerate(heading if is_free_form else ()):
+    for index, text in enumerate(header_row if is_free_form else ()):
         if fields[index] is None and (name := field_by_cells(text, filled_cells(rows, index))) not in fields:
             fields[index] = name
     if "last" in fields and "name" in fields:
         index = fields.index("name")
-        if is_free_form and standard_field_of(heading[index]) is None and "first" in fields:
+        if is_free_form and standard_field_of(header_row[index]) is None and "first" in fields:
             fields[index] = None  # it was only a vague guess
         elif "first" not in fields and not mostly(lambda cell: " " in cell, filled_cells(rows, index)):
             fields[index] = "first"
 
     def may_be_ticket(cell: str) -> bool:
-        return headings.is_ticket(cell) or (headings.is_name(cell) and not any(map(str.isdigit, cell)))
+        return matcher.is_ticket(cell) or (matcher.is_name(cell) and not any(map(str.isdigit, cell)))
 
-    for index, text in enumerate(heading[: len(fields)]):
-        is_open = fields[index] is None and "categories" not in fields
-        is_about_tickets = is_open and field_by_stem(text) == "categories"
+    for index, text in enumerate(header_row[: len(fields)]):
+        is_candidate = fields[index] is None and "categories" not in fields
+        is_about_tickets = is_candidate and field_by_stem(text) == "categories"
         if is_about_tickets and mostly(may_be_ticket, filled_cells(rows, index)):
             fields[index] = "categories"
 
     def is_full_name(cell: str) -> bool:
         return (
-            " " in cell
-            and headings.is_name(cell)
-            and all(char.isalpha() or char in " ,.'’-" for char in cell)
+            " " in cell and matcher.is_name(cell) and all(char.isalpha() or char in " ,.'’-" for char in cell)
         )
 
-    tests: tuple[tuple[str, Callable[[str], bool]], ...] = (
+    cell_checks: tuple[tuple[str, Callable[[str], bool]], ...] = (
         ("email", lambda cell: "@" in cell),
-        ("categories", headings.is_ticket),
+        ("categories", matcher.is_ticket),
         ("name", is_full_name),
     )
-    for name, fits in tests:
+    for name, fits in cell_checks:
         if name in present_fields(fields) or (name == "name" and not names_by_cells):
             continue
         for index, assigned in enumerate(fields):
@@ -417,17 +421,17 @@ def guess_fields(
     return fields
 
 
-def _without_account_columns(heading: list[str], rows: list[list[str]]) -> list[str]:
+def _without_account_columns(header_row: list[str], rows: list[list[str]]) -> list[str]:
     """Blank the headings of the account name and address columns that form tools export even for anonymous
     responses.
     """
-    addresses = [index for index, text in enumerate(heading) if standard_field_of(text) == "email"]
+    email_columns = [index for index, text in enumerate(header_row) if standard_field_of(text) == "email"]
     has_addresses = any("@" in cell for row in rows for cell in row)
-    if not addresses or not has_addresses or "@" in "".join(filled_cells(rows, addresses[0])):
-        return heading
+    if not email_columns or not has_addresses or "@" in "".join(filled_cells(rows, email_columns[0])):
+        return header_row
     return [
         ""
-        if index == addresses[0] or (standard_field_of(text) == "name" and not filled_cells(rows, index))
+        if index == email_columns[0] or (standard_field_of(text) == "name" and not filled_cells(rows, index))
         else text
-        for index, text in enumerate(heading)
+        for index, text in enumerate(header_row)
     ]

@@ -43,8 +43,10 @@ def topic_of(heading: str) -> Topic | None:
     """
     words, topics = _words(heading) - set(ordinary_layout().filler_words), topics_in(heading)
     vocabulary = ordinary_layout().topics
-    is_plain = all(any(word in vocabulary.get(topic.name.lower(), ()) for topic in topics) for word in words)
-    if not is_plain or (Topic.NAME in topics and len(topics) > 1):
+    all_words_known = all(
+        any(word in vocabulary.get(topic.name.lower(), ()) for topic in topics) for word in words
+    )
+    if not all_words_known or (Topic.NAME in topics and len(topics) > 1):
         return None
     return next(iter(topics), None)
 
@@ -83,8 +85,8 @@ def _word_forms(name: str) -> re.Pattern[str]:
     return re.compile(rf"\b(?:{stems})(?:{endings})?s?(?:{qualifiers})?\b")
 
 
-def mostly(fits: Callable[[str], object], cells: Sequence[str]) -> bool:
-    return sum(bool(fits(cell)) for cell in cells) > len(cells) * _MAJORITY_SHARE
+def mostly(predicate: Callable[[str], object], cells: Sequence[str]) -> bool:
+    return sum(bool(predicate(cell)) for cell in cells) > len(cells) * _MAJORITY_SHARE
 
 
 def is_varied(cells: Sequence[str]) -> bool:
@@ -97,8 +99,8 @@ def is_count(cell: str) -> bool:
 
 def are_counts(cells: Sequence[str]) -> bool:
     """Return whether the cells are mostly small integers, and not just row numbers."""
-    running = [str(number) for number in range(1, len(cells) + 1)]
-    return mostly(is_count, cells) and (len(cells) < _RUNNING_NUMBERS_MIN or list(cells) != running)
+    row_numbers = [str(number) for number in range(1, len(cells) + 1)]
+    return mostly(is_count, cells) and (len(cells) < _RUNNING_NUMBERS_MIN or list(cells) != row_numbers)
 
 
 def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -> bool:

@@ -197,30 +197,30 @@ def _parse_leniently(text: str, separator: str, rows_max: int) -> list[list[str]
 
 
 def _parse_rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
-    for attempt in (text, None):
+    for is_retry in (False, True):
         # The second attempt ignores spaces between a closing quotation mark and the separator.
         reader = csv.reader(
-            io.StringIO(_AFTER_QUOTE.sub("", text) if attempt is None else attempt, newline=""),
+            io.StringIO(_AFTER_QUOTE.sub("", text) if is_retry else text, newline=""),
             strict=True,
             delimiter=separator,
             skipinitialspace=separator != " ",
         )
         rows: list[list[str]] = []
-        filled = 0
+        filled_rows = 0
         try:
             for row in reader:
                 empty = not any(map(str.strip, row))
                 rows.append(_EMPTY if empty else row)
-                filled += not empty
-                if filled > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
+                filled_rows += not empty
+                if filled_rows > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
                     raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
         except csv.Error as error:
             if "field larger" in str(error):
-                most = limits.SPREADSHEET_CELL_MAX_CHARS
+                max_chars = limits.SPREADSHEET_CELL_MAX_CHARS
                 raise UnreadableFile(
-                    ReaderFault("", "long_cell", {"row": len(rows) + 1, "most": most})
+                    ReaderFault("", "long_cell", {"row": len(rows) + 1, "most": max_chars})
                 ) from None
-            if attempt is None:
+            if is_retry:
                 raise UnreadableFile(ReaderFault("", "no_csv")) from None
         else:
             return rows

@@ -20,10 +20,10 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
         return None
     words, topics = ordinary_layout().meanings(), topics_in(heading)
     meanings = {cell: status_meaning(cell, words) for cell in set(cells)}
-    is_known, seen_meanings = mostly(meanings.get, cells), set(meanings.values())
+    are_statuses, seen_meanings = mostly(meanings.get, cells), set(meanings.values())
     if has_cue("payment", heading):
         is_received = has_cue("received", heading) and (
-            mostly(amount_in, cells) or (is_known and not has_cue("deposit", heading))
+            mostly(amount_in, cells) or (are_statuses and not has_cue("deposit", heading))
         )
         return "paid" if is_received or Meaning.PAID in seen_meanings else None
     if are_counts([str(count_in(cell)) for cell in cells]):
@@ -31,21 +31,21 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
     if has_cue("companions", heading):
         return "guests" if seen_meanings <= {Meaning.YES, Meaning.NO} else None
     if (
-        is_known
+        are_statuses
         and Meaning.PAID in seen_meanings
         and seen_meanings.isdisjoint((Meaning.ATTENDING, Meaning.ENDED))
     ):
         return "paid"
     if has_cue("status", heading) and any(seen_meanings):
         return "status"
-    speaks_of_attending = Meaning.ATTENDING in seen_meanings or (
+    is_about_attendance = Meaning.ATTENDING in seen_meanings or (
         Topic.ATTENDING in topics and has_cue("event", heading)
     )
-    if is_known and (speaks_of_attending or any(has_cue("attending", cell) for cell in meanings)):
+    if are_statuses and (is_about_attendance or any(has_cue("attending", cell) for cell in meanings)):
         return "status"
-    parts = [name for name in ("first", "last") if has_cue(name, heading)]
-    if parts and not is_known and Topic.GUESTS not in topics:
-        return parts[0] if len(parts) == 1 else "name"
+    name_fields = [name for name in ("first", "last") if has_cue(name, heading)]
+    if name_fields and not are_statuses and Topic.GUESTS not in topics:
+        return name_fields[0] if len(name_fields) == 1 else "name"
     return None
 
 

@@ -34,10 +34,12 @@ class Meaning(StrEnum):
     ATTENDING = "attending"
     PAID = "paid"
     METHOD = "method"
+    """The cell names a payment method, such as "cash"."""
     FREE = "free"
     UNPAID = "unpaid"
     UNDECIDED = "undecided"
     ENDED = "ended"
+    """The person has cancelled or declined."""
     BLANK = "blank"
 
 
@@ -48,7 +50,9 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
     marks: list[list[str]] = []
     """Sets of headings. A file that has all headings of one set was exported by this product."""
     prepaid: bool = False
+    """Whether orders count as paid unless a cell says otherwise."""
     lists_tickets: bool = False
+    """Whether one cell may list several tickets."""
     method_headings: list[str] = []
     filler_words: list[str] = []
     endings: list[str] = []
@@ -83,8 +87,8 @@ def status_meaning(text: str, meanings: Mapping[str, Meaning]) -> Meaning | None
     meaning = meanings.get(layout_key(text)) if text else Meaning.BLANK
     if meaning is None and (answer := _ANSWER.match(text)):
         return Meaning.YES if answer["yes"] else Meaning.NO
-    worded = (Meaning.UNPAID, Meaning.UNDECIDED, Meaning.ENDED, Meaning.ATTENDING)
-    return meaning or next((candidate for candidate in worded if has_cue(candidate, text)), None)
+    meanings_with_cues = (Meaning.UNPAID, Meaning.UNDECIDED, Meaning.ENDED, Meaning.ATTENDING)
+    return meaning or next((candidate for candidate in meanings_with_cues if has_cue(candidate, text)), None)
 
 
 def has_cue(name: str, text: str) -> bool:

@@ -54,13 +54,13 @@ _SAMPLE_CHARS: Final = 80
 def read_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
     """Read a `ReadOptions` and the file after it; write a `ResultHeader`, then a `ParsedRow` for each row."""
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
-    file = FileReport()
+    report = FileReport()
     try:
-        _convert_file(source.read(), options, file, output)
+        _convert_file(source.read(), options, report, output)
     except UnreadableFile as error:
         output.seek(0)
         output.truncate()
-        output.write(_encoder.encode(ResultHeader(file, error.faults)) + b"\n")
+        output.write(_encoder.encode(ResultHeader(report, error.faults)) + b"\n")
 
 
 def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
@@ -68,30 +68,30 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
     overview = FileOverview(FileReport())
     try:
-        headings = HeadingMatcher(options)
-        rows, skipped_lines = read_rows(source.read(), options, headings.score, overview.file)
-        header_index = _find_header_row(rows, headings)
+        matcher = HeadingMatcher(options)
+        rows, skipped_lines = read_rows(source.read(), options, matcher.score, overview.file)
+        header_index = _find_header_row(rows, matcher)
         overview.file.header_row = skipped_lines + header_index + 1
-        filled = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
-        overview.rows = len(filled)
+        data_rows = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
+        overview.rows = len(data_rows)
         if overview.rows > options.rows_max:
             raise UnreadableFile(ReaderFault("", "too_many", {"most": options.rows_max}))
-        width = min(max(map(len, [rows[header_index], *filled])), limits.SPREADSHEET_COLUMNS_MAX)
+        width = min(max(map(len, [rows[header_index], *data_rows])), limits.SPREADSHEET_COLUMNS_MAX)
         heading = [*rows[header_index], *[""] * width][:width]
-        fields = guess_fields(headings, heading, filled[: limits.IMPORT_GUESS_ROWS])
+        fields = guess_fields(matcher, heading, data_rows[: limits.IMPORT_GUESS_ROWS])
         layout, options.guess = recognize_layout(heading), Guess.CELLS
         overview.file.product = layout.name
         tickets = TicketNames(options, layout)
         for index, field in enumerate(fields):
-            column = seen_column(heading, filled[:_SAMPLE_ROWS], index, field)
+            column = seen_column(heading, data_rows[:_SAMPLE_ROWS], index, field)
             if column.heading or column.samples:
                 column.ambiguous_dates = is_ambiguous(
-                    (row[index] for row in filled if index < len(row)), _default_date_order(overview.file)
+                    (row[index] for row in data_rows if index < len(row)), _default_date_order(overview.file)
                 )
                 if field in (None, "categories"):
-                    column.unknown_tickets = _unknown_tickets(tickets, filled, fields, index)
+                    column.unknown_tickets = _unknown_tickets(tickets, data_rows, fields, index)
                 if field in (None, "status", "cancelled", "paid"):
-                    column.statuses = _suggest_statuses(layout, options, filled, index)
+                    column.statuses = _suggest_statuses(layout, options, data_rows, index)
                 overview.columns.append(column)
     except UnreadableFile as error:
         overview.faults = error.faults
@@ -121,6 +121,7 @@ def _unknown_tickets(
         by_name[name] = cells
         if len(by_name) > limits.IMPORT_TICKET_NAMES_MAX or len(name) > limits.IMPORT_TICKET_NAME_MAX_CHARS:
             return []
+    # `parse` returns (type keys, unknown names).
     return [name for name, cells in by_name.items() if tickets.parse(cells)[1]]
 
 
@@ -138,72 +139,77 @@ def _suggest_statuses(
 
 
 def _detect_fields(
-    headings: HeadingMatcher, heading: list[str], rows: list[list[str]], guess: Guess
+    matcher: HeadingMatcher, heading: list[str], rows: list[list[str]], guess: Guess
 ) -> list[str | None]:
     if guess is Guess.CELLS:
-        return guess_fields(headings, heading, rows[: limits.IMPORT_GUESS_ROWS])
-    fields = headings.fields(heading, rows[:_SAMPLE_ROWS])
+        return guess_fields(matcher, heading, rows[: limits.IMPORT_GUESS_ROWS])
+    fields = matcher.fields(heading, rows[:_SAMPLE_ROWS])
     if guess is Guess.NONE and not recognize_layout(heading).name:
         return [None if name in _GUESSED_FIELDS else name for name in fields]
     return fields
 
 
-def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: BinaryIO) -> None:
-    headings = HeadingMatcher(options)
-    rows, skipped_lines = read_rows(raw, options, headings.score, file)
-    header_index = _find_header_row(rows, headings)
+def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: BinaryIO) -> None:
+    matcher = HeadingMatcher(options)
+    rows, skipped_lines = read_rows(raw, options, matcher.score, report)
+    header_index = _find_header_row(rows, matcher)
     heading = _trimmed(rows[header_index])
     # With our own column names, an unknown column is a misspelt one, and its answers would be lost.
-    is_api_format = file.format == "csv" and set(REQUIRED_COLUMNS) <= {cell.strip() for cell in heading}
+    is_api_format = report.format == "csv" and set(REQUIRED_COLUMNS) <= {cell.strip() for cell in heading}
     strict = options.unknown_columns == "refuse" or (is_api_format and options.unknown_columns != "ignore")
     optional = {"categories"} if len(options.categories) == 1 else set()
-    unnamed = [] if file.format == "csv" else _unnamed_columns(rows[header_index + 1 :], heading)
+    unnamed = [] if report.format == "csv" else _unnamed_columns(rows[header_index + 1 :], heading)
     if options.columns:
         columns = explicit_mapping(heading, options.columns)
     else:
-        people = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
-        fields = _detect_fields(headings, heading, people, options.guess)
-        columns = headings.map_columns(heading, fields, unnamed, optional=optional, strict=strict)
-    file.header_row = skipped_lines + header_index + 1
-    file.columns = {heading: name for name, heading in columns.headings.items()}
-    file.ignored_columns, file.product = columns.ignored, recognize_layout(heading).name
+        sample_rows = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
+        fields = _detect_fields(matcher, heading, sample_rows, options.guess)
+        columns = matcher.map_columns(heading, fields, unnamed, optional=optional, strict=strict)
+    report.header_row = skipped_lines + header_index + 1
+    report.columns = {heading: name for name, heading in columns.headings.items()}
+    report.ignored_columns, report.product = columns.ignored, recognize_layout(heading).name
     add_export_columns(columns, heading)
-    output.write(_encoder.encode(ResultHeader(file)) + b"\n")
-    filled = [
+    output.write(_encoder.encode(ResultHeader(report)) + b"\n")
+    data_rows = [
         (number, row) for number, row in enumerate(rows[header_index + 1 :], 1) if any(map(str.strip, row))
     ]
-    if len(filled) > options.rows_max:
+    if len(data_rows) > options.rows_max:
         raise UnreadableFile(ReaderFault("", "too_many", {"most": options.rows_max}))
     converter = RowConverter(
-        columns, options, [row for _, row in filled], _default_date_order(file), heading, own=is_api_format
+        columns,
+        options,
+        [row for _, row in data_rows],
+        _default_date_order(report),
+        heading,
+        own=is_api_format,
     )
-    results = sorted(_convert_rows(filled, file, columns, converter), key=lambda result: result.row)
+    results = sorted(_convert_rows(data_rows, report, columns, converter), key=lambda result: result.row)
     output.writelines(_encoder.encode(result) + b"\n" for result in results)
 
 
-def _default_date_order(file: FileReport) -> DayMonth | None:
+def _default_date_order(report: FileReport) -> DayMonth | None:
     """The date order that a file's origin suggests: countries that use semicolons in CSV write the day
     first."""
-    return DayMonth.DAY_FIRST if file.separator == ";" else None
+    return DayMonth.DAY_FIRST if report.separator == ";" else None
 
 
 def read_rows(
-    raw: bytes, options: ReadOptions, score: Callable[[list[str]], int], file: FileReport
+    raw: bytes, options: ReadOptions, score: Callable[[list[str]], int], report: FileReport
 ) -> tuple[list[list[str]], int]:
     """The rows of the file, and the number of lines before them. `score` rates a row as the heading."""
     raw = unzip_csv(raw)
     if is_workbook(raw):
-        file.format, file.sheet, file.other_sheets, rows = read_workbook(raw, options.rows_max, score)
+        report.format, report.sheet, report.other_sheets, rows = read_workbook(raw, options.rows_max, score)
         return rows, 0
-    file.format = "csv"
-    text, file.charset = decode(raw, options.charset)
+    report.format = "csv"
+    text, report.charset = decode(raw, options.charset)
     if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")):
         raise UnreadableFile(ReaderFault("", "no_list"))
-    rows, file.separator, skipped_lines = read_delimited(text, options.rows_max, score)
+    rows, report.separator, skipped_lines = read_delimited(text, options.rows_max, score)
     return rows, skipped_lines
 
 
-def _find_header_row(rows: list[list[str]], headings: HeadingMatcher) -> int:
+def _find_header_row(rows: list[list[str]], matcher: HeadingMatcher) -> int:
     """Return the index of the header row.
 
     If no headings are recognized, use the first row that has too many cells to be a title.
@@ -214,12 +220,12 @@ def _find_header_row(rows: list[list[str]], headings: HeadingMatcher) -> int:
     if set(API_COLUMNS) & {cell.strip() for cell in rows[first]}:
         return first
     best = max(range(first, min(len(rows), first + limits.SPREADSHEET_HEADER_ROWS_MAX)),
-               key=lambda index: headings.score(rows[index]))  # fmt: skip
-    if headings.score(rows[best]):
+               key=lambda index: matcher.score(rows[index]))  # fmt: skip
+    if matcher.score(rows[best]):
         return best
     top = rows[first : first + limits.SPREADSHEET_HEADER_ROWS_MAX]
-    above_people = takewhile(lambda row: "@" not in "".join(row), top)
-    widths = [sum(bool(cell.strip()) for cell in row) for row in above_people]
+    rows_before_addresses = takewhile(lambda row: "@" not in "".join(row), top)
+    widths = [sum(bool(cell.strip()) for cell in row) for row in rows_before_addresses]
     return next((index for index, width in enumerate(widths, first) if width * 2 > max(widths)), first)
 
 
@@ -238,7 +244,7 @@ def _unnamed_columns(rows: list[list[str]], heading: list[str]) -> list[str]:
 
 
 def _convert_rows(
-    rows: list[tuple[int, list[str]]], file: FileReport, columns: ColumnMapping, converter: RowConverter
+    rows: list[tuple[int, list[str]]], report: FileReport, columns: ColumnMapping, converter: RowConverter
 ) -> Iterator[ParsedRow]:
     """Yield a result for each registration, and an error for each row with too many cells.
 
@@ -249,32 +255,34 @@ def _convert_rows(
         index = columns.fields.get(name, len(row))
         return row[index].strip() if index < len(row) else ""
 
-    by_ticket, usable = "registration" in columns.fields, dict[int, list[str]]()
+    by_ticket, valid_rows = "registration" in columns.fields, dict[int, list[str]]()
     id_field, status_field = ("registration", "registration_status") if by_ticket else ("id", "status")
 
     def new_result(number: int) -> ParsedRow:
-        result = ParsedRow(number, file.header_row + number, registration=cell(usable[number], id_field))
-        result.ended = id_field in columns.fields and cell(usable[number], status_field) in ENDED_STATUSES
+        result = ParsedRow(
+            number, report.header_row + number, registration=cell(valid_rows[number], id_field)
+        )
+        result.ended = id_field in columns.fields and cell(valid_rows[number], status_field) in ENDED_STATUSES
         return result
 
     for number, row in rows:
-        if file.format == "csv" and any(map(str.strip, row[columns.width :])):
-            yield ParsedRow(number, file.header_row + number, faults=[ReaderFault("", "long_row")])
+        if report.format == "csv" and any(map(str.strip, row[columns.width :])):
+            yield ParsedRow(number, report.header_row + number, faults=[ReaderFault("", "long_row")])
         else:
-            usable[number] = row
+            valid_rows[number] = row
 
     def is_erased(result: ParsedRow) -> bool:
-        return bool(result.registration) and cell(usable[result.row], "erased").casefold() == "true"
+        return bool(result.registration) and cell(valid_rows[result.row], "erased").casefold() == "true"
 
     if by_ticket:
-        for _, group in groupby(usable, lambda number: cell(usable[number], id_field)):
+        for _, group in groupby(valid_rows, lambda number: cell(valid_rows[number], id_field)):
             numbers = list(group)
             if not is_erased(result := new_result(numbers[0])):
-                body = converter.convert_ticket_rows([usable[number] for number in numbers], result)
+                body = converter.convert_ticket_rows([valid_rows[number] for number in numbers], result)
                 result.body, result.arrangement = msgspec.Raw(_encoder.encode(body)), converter.arrangement
                 yield result
         return
-    for order in converter.group_orders(usable.items()):
+    for order in converter.group_orders(valid_rows.items()):
         if not is_erased(result := new_result(order[0].number)):
             result.body = msgspec.Raw(_encoder.encode(converter.convert_order(order, result)))
             yield result

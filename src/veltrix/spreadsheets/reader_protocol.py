@@ -25,7 +25,9 @@ ChosenStatus = Literal["attending", "paid", "unpaid", ""]
 
 
 class Guess(StrEnum):
-    """How the columns about status, payment and party size are found, unless a known product wrote them."""
+    """How the status, payment and party size columns of a hand-made list are detected: not at all, by
+    their headings, or by their cells too.
+    """
 
     NONE = "none"
     HEADINGS = "headings"
@@ -95,7 +97,10 @@ class ReadOptions(msgspec.Struct):
 
 
 class FileReport(msgspec.Struct, omit_defaults=True):
-    """How a file was interpreted; `columns` has the field of each heading. `product` wrote it."""
+    """How a file was interpreted.
+
+    `columns` maps each heading to its field. `product` names the software that exported the file, if known.
+    """
 
     format: str = ""
     charset: str = ""

@@ -1,8 +1,7 @@
 """Converts the rows of an imported spreadsheet to registration request bodies: parses names, e-mail
 addresses, ticket types and answers.
 
-Runs in the reader process (`list_reader.py`). A row's standing is its attendance, payment and party size
-(`standing.py`).
+Runs in the reader process (`list_reader.py`). An `Arrangement` says how an imported order is paid.
 """
 
 from __future__ import annotations
@@ -63,7 +62,7 @@ class ListRow(NamedTuple):
 class _UnusedColumn(NamedTuple):
     """An unmapped column.
 
-    `pointer` names it in warnings; `looks_like` is a missing field that its cells suggest.
+    `pointer` names it in warnings; `guessed_field` is a missing field that its cells suggest.
     """
 
     position: int
@@ -94,16 +93,12 @@ class RowConverter:
         columns: ColumnMapping,
         options: ReadOptions,
         rows: Sequence[list[str]],
-        usual: DayMonth | None,
+        default_date_order: DayMonth | None,
         heading: list[str],
         *,
         own: bool,
     ) -> None:
-        """Prepare the column parsers.
-
-        `usual` is the date order that the file's origin suggests. With `own`, the file has the API's CSV
-        format, so names are taken as written.
-        """
+        """Prepare the column parsers. In the API's own CSV format, "Last, First" names are not swapped."""
         self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
         self._addons, self._is_product = options.addons, bool(layout.name)
         questions = {question.key: question for question in options.questions}
@@ -114,7 +109,7 @@ class RowConverter:
                 [row[index] for row in rows if index < len(row)],
                 options.starts,
                 options.dates,
-                usual,
+                default_date_order,
             )
             for name, index in columns.fields.items()
             if name.startswith("answers.") and name not in options.file_fields
@@ -136,15 +131,15 @@ class RowConverter:
             if index in used:
                 continue
             name = text.strip()[:SHOWN_CHARS] or column_letters(index)
-            is_further = has_cancelled and field_by_stem(text) == "cancelled"
-            if is_further and all(is_entry(cell, meanings) for cell in set(filled_cells(rows, index))):
+            is_cancellation = has_cancelled and field_by_stem(text) == "cancelled"
+            if is_cancellation and all(is_entry(cell, meanings) for cell in set(filled_cells(rows, index))):
                 self._further_cancelled[FURTHER_CANCELLED + name] = index
             else:
-                topics, may_say_unpaid = [] if layout.name else topics_in(text), _MAY_SAY_UNPAID.search(text)
+                topics, payment_match = [] if layout.name else topics_in(text), _MAY_SAY_UNPAID.search(text)
                 guess = field_by_cells(text, filled_cells(rows[: limits.IMPORT_GUESS_ROWS], index))
                 guess = None if layout.name or guess in columns.fields else guess
                 self._unused.append(
-                    _UnusedColumn(index, f"unused/{name}", topics, bool(may_say_unpaid), guess)
+                    _UnusedColumn(index, f"unused/{name}", topics, bool(payment_match), guess)
                 )
         self._swap_names = not own and not self._exported and self._last_names_first(rows)
 
@@ -160,16 +155,16 @@ class RowConverter:
             cells = self._cells(row)
             type_keys, _ = self._tickets.parse(cells)
             price = sum((self._prices.get(type_key, Decimal()) for type_key in type_keys), Decimal())
-            standing = self._standing(row, cells, price)
+            attendance = self._standing(row, cells, price)
             if self._tickets.is_left_out(cells):
                 params = {"given": ticket_name(cells)[:SHOWN_CHARS]}
-                standing.left_out = ReaderFault("/categories", "ticket_left_out", params)
-            list_row = ListRow(number, cells, standing)
-            if not cells.get("order") or standing.left_out:
+                attendance.left_out = ReaderFault("/categories", "ticket_left_out", params)
+            list_row = ListRow(number, cells, attendance)
+            if not cells.get("order") or attendance.left_out:
                 groups.append([list_row])
                 continue
             key = (cells["order"], cells.get("buyer_email", "").casefold())
-            ticket_count = standing.tickets * sum(type_key not in self._addons for type_key in type_keys)
+            ticket_count = attendance.tickets * sum(type_key not in self._addons for type_key in type_keys)
             group, group_tickets = orders.get(key, ([], 0))
             if not group or (
                 ticket_count
@@ -188,7 +183,7 @@ class RowConverter:
         """
 
         def identity(row: ListRow) -> tuple[str, ...]:
-            return tuple(map(str.casefold, self._person(row.cells, "")))
+            return tuple(map(str.casefold, self._person(row.cells, prefix="")))
 
         declined = {
             identity(row): {"given": row.cells.get("status", "")[:SHOWN_CHARS]}
@@ -203,23 +198,23 @@ class RowConverter:
         """Build the request body for one group from `group_orders`, and store its errors, warnings and
         payment in `result`.
         """
-        attendees = [self._person(row.cells, "") for row in rows]
+        attendees = [self._person(row.cells, prefix="") for row in rows]
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
         if rows[0].standing.left_out and attendees[0].name:
             contact = _Person(attendees[0].name, attendees[0].email or contact.email)
         tickets: list[_Ticket] = []
         answers: dict[str, Any] = {}
-        for (_, cells, standing), person in zip(rows, attendees, strict=True):
+        for (_, cells, attendance), person in zip(rows, attendees, strict=True):
             type_keys, unknown = self._tickets.parse(cells)
             result.unknown_categories += unknown
-            result.faults += standing.faults
-            result.warnings += [warning for warning in standing.warnings if warning not in result.warnings]
+            result.faults += attendance.faults
+            result.warnings += [warning for warning in attendance.warnings if warning not in result.warnings]
             row_answers, ticket_answers = self._parse_answers(cells, result)
             answers = row_answers | answers
-            for index, key in enumerate(type_keys * standing.tickets):
+            for index, key in enumerate(type_keys * attendance.tickets):
                 attendee = _attendee(person, contact) if index < len(type_keys) else None
-                own_cells = ticket_cells(cells, index, len(type_keys) * standing.tickets)
-                self._add_ticket(tickets, key, ticket_answers, attendee, own_cells, result)
+                item_cells = ticket_cells(cells, index, len(type_keys) * attendance.tickets)
+                self._add_ticket(tickets, key, ticket_answers, attendee, item_cells, result)
         amounts = [row.standing.amount for row in rows if row.standing.amount]
         result.left_out = rows[0].standing.left_out
         result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
@@ -260,29 +255,29 @@ class RowConverter:
                     {"email": unescape_cell(email)} if is_guest else {}
                 )
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
-                own_cells = ticket_cells(cells, 0, 1)
+                item_cells = ticket_cells(cells, index=0, count=1)
                 self._add_ticket(
-                    tickets, key, ticket_answers, attendee if has_attendee else None, own_cells, result
+                    tickets, key, ticket_answers, attendee if has_attendee else None, item_cells, result
                 )
         return self._build_body(first_cells, self._person(first_cells, "contact_"), tickets, answers)
 
     def _standing(self, row: list[str], cells: dict[str, str], price: Decimal) -> Standing:
-        """Read a row's standing, with a warning for each relevant cell in an unmapped column."""
-        unused = [(column, cell) for column in self._unused if (cell := _cell(row, column.position))]
-        further = {name: _cell(row, index) for name, index in self._further_cancelled.items()}
-        about_payment = {column.pointer: cell for column, cell in unused if column.may_say_unpaid}
-        cells = cells | ({"status": ""} if self._exported else further)
-        standing = self._standings.read(cells, price, about_payment)
+        """Read a row's attendance and payment, and warn about relevant cells in unmapped columns."""
+        unmapped = [(column, cell) for column in self._unused if (cell := _cell(row, column.position))]
+        cancellation_cells = {name: _cell(row, index) for name, index in self._further_cancelled.items()}
+        payment_cells = {column.pointer: cell for column, cell in unmapped if column.may_say_unpaid}
+        cells = cells | ({"status": ""} if self._exported else cancellation_cells)
+        attendance = self._standings.read(cells, price, payment_cells)
         if further_addresses := addresses_in(cells.get("email", ""))[1:]:
             params = {"given": ", ".join(further_addresses)[:SHOWN_CHARS]}
-            standing.warnings.append(ReaderFault("/email", "further_address", params))
-        warned = {warning.field for warning in standing.warnings}
-        standing.warnings += [
+            attendance.warnings.append(ReaderFault("/email", "further_address", params))
+        warned = {warning.field for warning in attendance.warnings}
+        attendance.warnings += [
             ReaderFault(f"/{column.pointer}", "unused_column", {"given": cell[:SHOWN_CHARS]})
-            for column, cell in unused
+            for column, cell in unmapped
             if f"/{column.pointer}" not in warned and self._is_relevant(column, cell)
         ]
-        return standing
+        return attendance
 
     def _is_relevant(self, column: _UnusedColumn, cell: str) -> bool:
         if mentions_cancellation(cell[:_NOTE_CHARS]):
@@ -427,10 +422,10 @@ def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:
     email = buyer.email or next((person.email for person in attendees if person.email), "")
     if buyer.name and (buyer.email or not any(person.name and person.email for person in attendees)):
         return _Person(buyer.name, email)
-    likely = sorted(
+    candidates = sorted(
         attendees, key=lambda person: (person.email.casefold() != email.casefold(), bool(person.email))
     )
-    return _Person(next((person.name for person in likely if person.name), buyer.name or email), email)
+    return _Person(next((person.name for person in candidates if person.name), buyer.name or email), email)
 
 
 def _attendee(person: _Person, contact: _Person) -> dict[str, str] | None:

@@ -62,29 +62,29 @@ class SeatSheet:
         self.unused: dict[str, str] = {}
         self._spellings: dict[tuple[str, str], str] = {}
 
-    def read(self, chosen: dict[str, str]) -> list[FileRow]:
+    def read(self, column_fields: dict[str, str]) -> list[FileRow]:
         """Return the hall's rows.
 
-        `chosen` maps column letters to fields, or is empty to guess them. Raises `UnreadableFile`.
+        `column_fields` maps column letters to fields, or is empty to guess them. Raises `UnreadableFile`.
         """
         if not self._lines:
             return []
-        start, heading = self._heading()
-        body = [cells for number, cells in self._lines.items() if number > start]
+        heading_line, heading = self._heading()
+        body = [cells for number, cells in self._lines.items() if number > heading_line]
         width = min(max(map(len, self._lines.values())), limits.SPREADSHEET_COLUMNS_MAX)
         fields = fields_of([*heading, *[""] * width][:width])
-        if chosen:
-            fields = [chosen.get(column_letters(index), "") for index in range(width)]
-        seen = (seen_column(heading, body, index, field or None) for index, field in enumerate(fields))
-        self.columns = [column for column in seen if column.heading or column.samples]
+        if column_fields:
+            fields = [column_fields.get(column_letters(index), "") for index in range(width)]
+        columns = (seen_column(heading, body, index, field or None) for index, field in enumerate(fields))
+        self.columns = [column for column in columns if column.heading or column.samples]
         is_list = bool({"seat", "count"} & set(fields))
         # Lines that are all much wider than the heading indicate a drawing.
-        if not chosen and (
+        if not column_fields and (
             not is_list or all(_count_filled(cells) > _count_filled(heading) + 1 for cells in body)
         ):
             return self._parse_drawing()
-        entries = self._entries(start, heading, fields)
-        if not chosen:
+        entries = self._entries(heading_line, heading, fields)
+        if not column_fields:
             self._resolve_seat_column(entries)
         return _parse_list(entries)
 
@@ -102,7 +102,7 @@ class SeatSheet:
             if cell and index not in used:
                 self.unused[f"{column_letters(index)}{number}"] = cell[:SHOWN_CHARS]
 
-    def _entries(self, start: int, heading: list[str], fields: list[str]) -> _Entries:
+    def _entries(self, heading_line: int, heading: list[str], fields: list[str]) -> _Entries:
         """The lines with seats. An empty section or row, as below a merged cell, repeats the one above."""
         entries: _Entries = {}
         section = row = ""
@@ -112,25 +112,25 @@ class SeatSheet:
             for field, cell in zip(fields, cells, strict=False):
                 first_spelling = self._spellings.setdefault((field, cell.casefold().rstrip(".")), cell)
                 entry[field] = f"{entry[field]} {first_spelling}".strip()
-            own_row = table_name(row_name(entry["table"])) if entry["table"] else row_name(entry["row"])
+            named_row = table_name(row_name(entry["table"])) if entry["table"] else row_name(entry["row"])
             # A last line without a row name is probably an unlabelled total.
             is_bare_total = (
-                number == last_number and len(entries) > 1 and row and not (own_row or has_merged_rows)
+                number == last_number and len(entries) > 1 and row and not (named_row or has_merged_rows)
             )
             if cells == heading:
                 continue
             if (
-                number < start
+                number < heading_line
                 or (is_bare_total and "-" not in entry["seat"] + entry["count"])
                 or TOTAL.match(next(filter(None, cells)))
-                or TOTAL.match(own_row)
+                or TOTAL.match(named_row)
             ):
                 self._mark_unused(number)
                 continue
-            section, row = entry["section"] or section, own_row or row
+            section, row = entry["section"] or section, named_row or row
             if entry["seat"] or entry["count"]:
                 entries[number] = entry | {"section": section, "row": row}
-                has_merged_rows |= not own_row
+                has_merged_rows |= not named_row
             else:
                 self._mark_unused(number)
         return entries
@@ -149,10 +149,12 @@ class SeatSheet:
         has_seat_heading, column.field = column.field == "seat", "seat"
         for entry in entries.values():
             entry["seat"] = entry["seat"] or entry["count"]
-        is_ranges = any(entry["last"] for entry in entries.values())
+        has_ranges = any(entry["last"] for entry in entries.values())
         seats = [FileSeat(entry["seat"]) for entry in entries.values()]
-        are_numbers = {None, 1} & set(counts) and (has_seat_heading or _are_consecutive(seats))
-        may_be_counts = set(counts) - {None, 1} and not (is_ranges or are_numbers)
+        # A label that is not an integer (None), or the number 1, suggests seat numbers.
+        are_seat_numbers = {None, 1} & set(counts) and (has_seat_heading or _are_consecutive(seats))
+        may_be_counts = set(counts) - {None, 1} and not (has_ranges or are_seat_numbers)
+        # With a single line for each (section, row), the values could be either.
         if may_be_counts and len({row[:2] for row in rows}) == len(entries):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
 
@@ -165,6 +167,7 @@ class SeatSheet:
         for number, cells in self._lines.items():
             first, *others = (index for index, cell in enumerate(cells) if cell)
             name = row_name(cells[first])
+            # A line such as "A1 A2 A3" has no cell for the row name: its first cell is a seat too.
             if others and (letters := split_label(name)[0]) and letters == split_label(cells[others[0]])[0]:
                 name, others = letters, [first, *others]
             labels = [split_label(cell, name)[1] or AISLE for cell in cells]
@@ -223,7 +226,7 @@ def _looks_drawn(row: FileRow) -> bool:
 
 def _parse_list(entries: _Entries) -> list[FileRow]:
     sections: dict[str, dict[str, list[FileSeat]]] = defaultdict(lambda: defaultdict(list))
-    counted: Counter[tuple[str, str]] = Counter()
+    seats_so_far: Counter[tuple[str, str]] = Counter()
     row_count = len({(entry["section"], entry["row"]) for entry in entries.values()})
     has_prefixes = len(entries) > row_count and all(
         entry["seat"].startswith(_prefix(entry)) for entry in entries.values()
@@ -241,8 +244,8 @@ def _parse_list(entries: _Entries) -> list[FileRow]:
                         "", "hall_seats", {"line": number, "row": row, "given": entry["count"][:SHOWN_CHARS]}
                     )
                 )
-            text = f"{counted[section, row] + 1}-{counted[section, row] + count}"
-            counted[section, row] += count
+            text = f"{seats_so_far[section, row] + 1}-{seats_so_far[section, row] + count}"
+            seats_so_far[section, row] += count
         x, y = (float(parse_decimal(entry[axis], "en") or 0) for axis in "xy")
         sections[section][row].append(FileSeat(text, area, number, x, y))
     return [

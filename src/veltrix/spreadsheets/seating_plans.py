@@ -104,7 +104,7 @@ def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:
             for seat in row.seats:
                 number = split_label(str(seat.seat_number).rpartition("-")[2], name)[1]
                 x, y = row.position.x + seat.position.x, row.position.y + seat.position.y
-                by_name[name].append(FileSeat(number, seat.category or "", 0, x, y))
+                by_name[name].append(FileSeat(number, seat.category or "", x=x, y=y))
         for name, seats in sorted(by_name.items(), key=lambda row: fmean(seat.y for seat in row[1])):
             ring = around_table(seats)
             rows.append(FileRow(zone.name, table_name(name) if ring else name, ring or in_order(seats)))

@@ -1,5 +1,5 @@
-"""Determines the "standing" of a row in an imported attendee list: whether the person attends, whether they
-have paid, and how many tickets they need.
+"""Determines for each row of an imported attendee list whether the person attends, whether they have paid,
+and how many tickets they need.
 
 Free-text cells are first classified as a `Meaning` (`layouts.py`). The resulting `Arrangement` says how the
 imported order is paid: elsewhere, later, or not at all because it is free.
@@ -62,7 +62,7 @@ class Standing:
 
 
 class StandingReader:
-    """Reads the standing of each row in one file.
+    """Reads the attendance and payment of each row in one file.
 
     `headings` maps fields to column headings, and `statuses` holds all values of the status column.
     """
@@ -111,69 +111,73 @@ class StandingReader:
         """Return whether a cell means unpaid, also after a method, as in "Check - Payment Not Received"."""
         return self.meaning(text.rpartition(" - ")[2]) is Meaning.UNPAID
 
-    def read(self, cells: Mapping[str, str], event_price: Decimal, unused: Mapping[str, str]) -> Standing:
-        """Return a row's standing.
+    def read(self, cells: Mapping[str, str], event_price: Decimal, unmapped: Mapping[str, str]) -> Standing:
+        """Return a row's attendance and payment.
 
-        `event_price` is what its ticket costs at this event. `unused` has the unmapped cells that may concern
-        payment; "unpaid" there overrides an inferred payment.
+        `event_price` is what its ticket costs at this event. `unmapped` has the unmapped cells that may
+        concern payment; "unpaid" there overrides an inferred payment.
         """
-        standing, status = Standing(), self._statuses[cells.get("status", "")]
+        attendance, status = Standing(), self._statuses[cells.get("status", "")]
         cancelled_field = self._cancellation_field(cells, status)
         # The option `again` also imports people who cancelled.
         if cancelled_field and not self._options.again:
-            standing.left_out = _fault(cancelled_field, "not_attending", cells)
+            attendance.left_out = _fault(cancelled_field, "not_attending", cells)
         else:
-            self._check_status(cells, status, standing)
-        self._count_tickets(cells, standing)
-        payment = Meaning.UNPAID if cancelled_field else self._payment(cells, status, standing)
-        unpaid_field = next((name for name, text in unused.items() if self.says_unpaid(text)), "")
+            self._check_status(cells, status, attendance)
+        self._count_tickets(cells, attendance)
+        payment = Meaning.UNPAID if cancelled_field else self._payment(cells, status, attendance)
+        unpaid_field = next((name for name, text in unmapped.items() if self.says_unpaid(text)), "")
         if unpaid_field and (payment is Meaning.FREE or (self._is_prepaid and payment is Meaning.PAID)):
             payment = Meaning.UNPAID
-            standing.warnings.append(_fault(unpaid_field, "not_paid", unused))
+            attendance.warnings.append(_fault(unpaid_field, "not_paid", unmapped))
         default_arrangement = self._options.arrangement
-        if not cancelled_field and (part := self._part_paid(cells, status, standing.tickets, event_price)):
-            standing.arrangement, standing.part_paid, standing.amount = (
+        if not cancelled_field and (
+            partial := self._part_paid(cells, status, attendance.tickets, event_price)
+        ):
+            attendance.arrangement, attendance.part_paid, attendance.amount = (
                 Arrangement.PAY_LATER,
-                part,
+                partial,
                 cells["paid"],
             )
-            standing.warnings = [warning for warning in standing.warnings if warning.code != "not_paid"]
-            standing.warnings.append(_fault("paid", "rest_due", cells))
+            attendance.warnings = [warning for warning in attendance.warnings if warning.code != "not_paid"]
+            attendance.warnings.append(_fault("paid", "rest_due", cells))
         elif payment is Meaning.PAID:
-            standing.arrangement = Arrangement.PAID_ELSEWHERE
+            attendance.arrangement = Arrangement.PAID_ELSEWHERE
             amounts = (cells.get(name, "") for name in ("paid", "price"))
-            standing.amount = next((text for text in amounts if text != "1" and amount_in(text)), "")
-            price = amount_in(cells.get("price", "")) if standing.tickets == 1 else None
-            standing.full_amount = max(Decimal(), _amount_paid(cells) or price or Decimal())
-            if _may_be_part_payment(cells, standing.tickets, event_price):
-                standing.warnings.append(_fault("paid", "part_payment", cells))
+            attendance.amount = next((text for text in amounts if text != "1" and amount_in(text)), "")
+            price = amount_in(cells.get("price", "")) if attendance.tickets == 1 else None
+            attendance.full_amount = max(Decimal(), _amount_paid(cells) or price or Decimal())
+            if _may_be_part_payment(cells, attendance.tickets, event_price):
+                attendance.warnings.append(_fault("paid", "part_payment", cells))
         elif payment is Meaning.FREE:
-            standing.arrangement = Arrangement.FREE
+            attendance.arrangement = Arrangement.FREE
         elif payment is None or default_arrangement is Arrangement.PAY_LATER:
-            standing.arrangement = default_arrangement
+            attendance.arrangement = default_arrangement
         if (
             self._is_guessed
             and event_price
-            and standing.arrangement
+            and attendance.arrangement
             and payment in (Meaning.PAID, Meaning.FREE)
-            and not standing.part_paid
+            and not attendance.part_paid
         ):
-            standing.warnings.append(_fault("paid" if cells.get("paid") else "status", "guessed_paid", cells))
-        return standing
+            attendance.warnings.append(
+                _fault("paid" if cells.get("paid") else "status", "guessed_paid", cells)
+            )
+        return attendance
 
-    def _check_status(self, cells: Mapping[str, str], status: Meaning | None, standing: Standing) -> None:
+    def _check_status(self, cells: Mapping[str, str], status: Meaning | None, attendance: Standing) -> None:
         """Leave out the row, or add a warning, unless its status clearly says that the person attends."""
         if self._chosen and self._chosen.get(layout_key(cells.get("status", ""))) == "":
-            standing.left_out = _fault("status", "ticket_left_out", cells)
+            attendance.left_out = _fault("status", "ticket_left_out", cells)
         elif status is Meaning.UNDECIDED or (status is None and self._options.guess is Guess.CELLS):
-            standing.left_out = _fault("status", "not_confirmed", cells)
+            attendance.left_out = _fault("status", "not_confirmed", cells)
         elif status is Meaning.BLANK and self._needs_yes:
-            standing.left_out = ReaderFault("/status", "not_ticked")
+            attendance.left_out = ReaderFault("/status", "not_ticked")
         elif status is None or (status is Meaning.BLANK and self._has_yes):
-            standing.warnings.append(_fault("status", "unknown_status", cells))
+            attendance.warnings.append(_fault("status", "unknown_status", cells))
 
     def _part_paid(
-        self, cells: Mapping[str, str], status: Meaning | None, tickets: int, event_price: Decimal
+        self, cells: Mapping[str, str], status: Meaning | None, ticket_count: int, event_price: Decimal
     ) -> Decimal | None:
         """Return the amount paid if it is only a partial payment, otherwise None.
 
@@ -185,7 +189,7 @@ class StandingReader:
         if price and paid < price:
             return paid
         is_settled = status is Meaning.PAID or self._is_prepaid or (price or 0) > event_price
-        return paid if not is_settled and _may_be_part_payment(cells, tickets, event_price) else None
+        return paid if not is_settled and _may_be_part_payment(cells, ticket_count, event_price) else None
 
     def _cancellation_field(self, cells: Mapping[str, str], status: Meaning | None) -> str:
         """Return the name of the field that shows a cancellation or refusal, or ""."""
@@ -198,11 +202,11 @@ class StandingReader:
                     return name
         return "paid" if self.meaning(cells.get("paid", "")) is Meaning.ENDED else ""
 
-    def _count_tickets(self, cells: Mapping[str, str], standing: Standing) -> None:
+    def _count_tickets(self, cells: Mapping[str, str], attendance: Standing) -> None:
         counts = {"quantity": 1, "guests": 0}
-        for name, alone in list(counts.items()):
+        for name, count_if_alone in list(counts.items()):
             if text := cells.get(name):
-                count = count_in(text, alone)
+                count = count_in(text, count_if_alone)
                 if count is not None and 0 <= count <= limits.SEATS_PER_REGISTRATION_MAX:
                     counts[name] = count
                 elif (answer := status_meaning(text, self._meanings)) is Meaning.NO:
@@ -211,29 +215,31 @@ class StandingReader:
                     counts[name] = 1
                 else:
                     params = {"given": text[:SHOWN_CHARS], "most": limits.SEATS_PER_REGISTRATION_MAX}
-                    standing.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
+                    attendance.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
         if not sum(counts.values()):
-            standing.left_out = standing.left_out or _fault("quantity", "not_confirmed", cells)
-        standing.tickets = max(1, sum(counts.values()))
+            attendance.left_out = attendance.left_out or _fault("quantity", "not_confirmed", cells)
+        attendance.tickets = max(1, sum(counts.values()))
 
     def _payment(
-        self, cells: Mapping[str, str], status: Meaning | None, standing: Standing
+        self, cells: Mapping[str, str], status: Meaning | None, attendance: Standing
     ) -> Meaning | None:
-        """Paid, free or unpaid; None if the list does not say."""
+        """Return `PAID`, `FREE` or `UNPAID`, or None if the list has no payment information."""
         price = amount_in(cells.get("price", ""))
         if status is Meaning.UNPAID:
-            standing.warnings.append(_fault("status", "not_paid", cells))
+            attendance.warnings.append(_fault("status", "not_paid", cells))
             return Meaning.UNPAID
         if text := cells.get("paid", ""):
             meaning, paid = self.meaning(text), amount_in(text)
             if meaning is Meaning.FREE or (paid == 0 and (price == 0 or self._is_prepaid)):
                 return Meaning.FREE
-            is_marked = not self._is_deposit and (meaning in self._paid or _is_dated(text, self._meanings))
-            if is_marked or (paid and paid >= (price or 0)):
+            is_marked_paid = not self._is_deposit and (
+                meaning in self._paid or _is_dated(text, self._meanings)
+            )
+            if is_marked_paid or (paid and paid >= (price or 0)):
                 return Meaning.PAID
             is_known = meaning in _UNPAID or paid is not None or self.says_unpaid(text)
             code = "not_paid" if is_known else "unknown_payment"
-            standing.warnings.append(_fault("paid", code, cells))
+            attendance.warnings.append(_fault("paid", code, cells))
             return Meaning.UNPAID
         if status is Meaning.FREE:
             return Meaning.FREE
@@ -256,12 +262,12 @@ def _is_dated(text: str, meanings: Mapping[str, Meaning]) -> bool:
     return not before or meanings.get(layout_key(before)) in (*_PAID, Meaning.METHOD)
 
 
-def _may_be_part_payment(cells: Mapping[str, str], tickets: int, event_price: Decimal) -> bool:
+def _may_be_part_payment(cells: Mapping[str, str], ticket_count: int, event_price: Decimal) -> bool:
     """Return whether the amount paid is below the tickets' total at both the event's price and the file's
     price.
     """
     paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
-    return paid is not None and paid < tickets * (min(price, event_price) if price else event_price)
+    return paid is not None and paid < ticket_count * (min(price, event_price) if price else event_price)
 
 
 def _amount_paid(cells: Mapping[str, str]) -> Decimal | None:
@@ -269,12 +275,12 @@ def _amount_paid(cells: Mapping[str, str]) -> Decimal | None:
     return None if text in _DIGIT_MEANINGS or _DATE.search(text[:SHOWN_CHARS]) else amount_in(text)
 
 
-def count_in(text: str, alone: int = 1) -> int | None:
-    """The number in `3`, `3 people` or `three`. `Just me` counts as `alone`."""
+def count_in(text: str, count_if_alone: int = 1) -> int | None:
+    """Parse a count such as `3`, `3 people` or `three`. `Just me` yields `count_if_alone`."""
     if people := _PEOPLE.fullmatch(text):
         return int(people[1])
     if has_cue("alone", text):
-        return alone
+        return count_if_alone
     spelled = (digit for digit, words in ordinary_layout().numbers.items() if text.casefold() in words)
     count = parse_count(next(spelled, text))
     return count if isinstance(count, int) else None

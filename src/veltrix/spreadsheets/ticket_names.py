@@ -51,9 +51,9 @@ class TicketNames:
         keys: list[str] = []
         unknown: list[str] = []
         for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
-            counted = _COUNTED.fullmatch(part)
-            if counted and (type_key := self._type_keys.get(comparison_key(counted[2]))):
-                keys += [type_key] * int(counted[1])
+            quantity_match = _COUNTED.fullmatch(part)
+            if quantity_match and (type_key := self._type_keys.get(comparison_key(quantity_match[2]))):
+                keys += [type_key] * int(quantity_match[1])
                 continue
             part_match = self._type_keys.get(comparison_key(part))
             words = [part] if part_match is not None else part.split()

@@ -63,25 +63,25 @@ def read_workbook(
         names = [
             sheet.name for sheet in workbook.sheets_metadata if sheet.visible == SheetVisibleEnum.Visible
         ]
-        best_score, chosen = -1, names[0] if names else ""
+        best_score, best_name = -1, names[0] if names else ""
         for name in names:
             rows = islice(workbook.get_sheet_by_name(name).iter_rows(), limits.SPREADSHEET_HEADER_ROWS_MAX)
             sheet_score = max((score(_row_texts(row)) for row in rows), default=0)
             if sheet_score > best_score:
-                best_score, chosen = sheet_score, name
-        if not chosen:
+                best_score, best_name = sheet_score, name
+        if not best_name:
             raise UnreadableFile(ReaderFault("", "no_workbook"))
-        sheet = workbook.get_sheet_by_name(chosen)
+        sheet = workbook.get_sheet_by_name(best_name)
         sheet_rows = _read_rows(sheet, rows_max)
-        left = sheet.start[1] if sheet.start else 0  # empty columns at the left are not read
-        for (row, column), text in padded_cells(raw, file_format, chosen).items():
-            if row < len(sheet_rows) and 0 <= column - left < len(sheet_rows[row]):
-                sheet_rows[row][column - left] = text
+        first_column = sheet.start[1] if sheet.start else 0  # empty columns at the left are not read
+        for (row, column), text in padded_cells(raw, file_format, best_name).items():
+            if row < len(sheet_rows) and 0 <= column - first_column < len(sheet_rows[row]):
+                sheet_rows[row][column - first_column] = text
     except PasswordError:
         raise UnreadableFile(ReaderFault("", "password")) from None
     except CalamineError:
         raise UnreadableFile(ReaderFault("", "no_workbook")) from None
-    return file_format, chosen, [name for name in names if name != chosen], sheet_rows
+    return file_format, best_name, [name for name in names if name != best_name], sheet_rows
 
 
 def _detect_format(raw: bytes) -> str:
@@ -102,17 +102,17 @@ def _read_rows(sheet: CalamineSheet, rows_max: int) -> list[list[str]]:
     if sheet.width * sheet.height > _CELLS_MAX:
         raise UnreadableFile(ReaderFault("", "large_workbook"))
     rows: list[list[str]] = []
-    filled = last = 0
+    filled_rows = last_filled = 0
     for row in sheet.iter_rows():
         rows.append(_row_texts(row))
         if rows[-1]:
-            filled, last = filled + 1, len(rows)
-            if filled > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
+            filled_rows, last_filled = filled_rows + 1, len(rows)
+            if filled_rows > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
                 raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
             if max(map(len, rows[-1])) > limits.SPREADSHEET_CELL_MAX_CHARS:
-                most = limits.SPREADSHEET_CELL_MAX_CHARS
-                raise UnreadableFile(ReaderFault("", "long_cell", {"row": last, "most": most}))
-    return rows[:last]
+                max_chars = limits.SPREADSHEET_CELL_MAX_CHARS
+                raise UnreadableFile(ReaderFault("", "long_cell", {"row": last_filled, "most": max_chars}))
+    return rows[:last_filled]
 
 
 class NumberCell(str):

@@ -38,7 +38,6 @@ class Sheet(NamedTuple):
     """A sheet of a workbook: its columns, and its rows in pages."""
 
     order: SheetSpec
-    """The sheet's specification: columns, title and time zone."""
     pages: AsyncIterator[list[list[Any]]]
 
 

@@ -1,6 +1,6 @@
 """Finds the organizer's to-do items (tasks) that need separate queries for each event.
 
-`count` finds the tasks that change only when the event publishes a fact (the record of a committed change),
+`compute` finds the tasks that change only when the event publishes a fact (the record of a committed change),
 so `TaskList` caches them until the next fact. `poll` finds the tasks that can change at any time.
 """
 
@@ -60,12 +60,16 @@ class EventCauses:
             if not totals.complete:
                 return None
             tasks, money = [await self._refunds(event, index)], totals.counted["money"]
-            elsewhere = await index.find(PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE))
+            external_refunds = await index.find(
+                PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE)
+            )
             if not event.spec.archived:
-                tasks.append(Task.of(TaskKind.REFUNDS_ELSEWHERE, event.id, elsewhere.registrations))
+                tasks.append(Task.of(TaskKind.REFUNDS_ELSEWHERE, event.id, external_refunds.registrations))
             if event.status in UPCOMING and event.spec.slot_rows:
-                cases = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))).registrations
-                tasks.append(Task.of(TaskKind.MISSING_SLOTS, event.id, cases, event.spec.starts_ms()))
+                order_ids = (
+                    await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))
+                ).registrations
+                tasks.append(Task.of(TaskKind.MISSING_SLOTS, event.id, order_ids, event.spec.starts_ms()))
             if not event.spec.archived and any(day.cancelled for day in event.spec.days):
                 unusable = await index.find(PeopleQuery(Filter(event.id), pending=Pending.CANCELLED_DAY))
                 tasks.append(Task.of(TaskKind.CANCELLED_DAY_TICKETS, event.id, unusable.registrations))
@@ -99,10 +103,10 @@ class EventCauses:
 
     async def _overdue_transfers(self, event: Event, index: PeopleSearch) -> Task:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""
-        cases = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.TRANSFER))).registrations
-        oldest = await self.ports.queries.registration(cases[-1]) if cases else None
+        order_ids = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.TRANSFER))).registrations
+        oldest = await self.ports.queries.registration(order_ids[-1]) if order_ids else None
         return Task.of(
-            TaskKind.TRANSFERS_OVERDUE, event.id, cases, oldest.hold_deadline_ms or 0 if oldest else 0
+            TaskKind.TRANSFERS_OVERDUE, event.id, order_ids, (oldest.hold_deadline_ms or 0) if oldest else 0
         )
 
     async def _refunds(self, event: Event, index: PeopleSearch) -> Task:
@@ -112,12 +116,12 @@ class EventCauses:
         `TASK_CASES_MAX` orders are checked for that.
         """
         owed = await index.find(PeopleQuery(Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))))
-        cases = [
+        order_ids = [
             registration
             for position, registration in enumerate(owed.registrations)
             if position >= limits.TASK_CASES_MAX or await self._needs_organizer(event, registration)
         ]
-        return Task.of(TaskKind.REFUNDS, event.id, cases)
+        return Task.of(TaskKind.REFUNDS, event.id, order_ids)
 
     async def _needs_organizer(self, event: Event, registration_id: str) -> bool:
         registration = await self.ports.queries.registration(registration_id)
@@ -136,9 +140,11 @@ class EventCauses:
             if expiries_ms and await self._needs_statement(event, expiries_ms):
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
-            latest = await self.payments.page(event.organizer, limits.TASK_PAYMENTS_READ, event=event.id)
+            recent_payments = await self.payments.page(
+                event.organizer, limits.TASK_PAYMENTS_READ, event=event.id
+            )
             last_attempt = next(
-                (record for record in latest if record.value.stage is not Stage.WAITING), None
+                (record for record in recent_payments if record.value.stage is not Stage.WAITING), None
             )
             if last_attempt and last_attempt.value.problem:
                 account = await self.accounts.of(event.organizer)
@@ -150,9 +156,11 @@ class EventCauses:
             yield Task.of(TaskKind.RETURNED_INVITATIONS, event.id, invitations, spec.starts_ms())
         if spec.payment or costs_money(event):
             restore = await self.restores.read_tasks(event)
-            backup = restore.backup_at or "", spec.time_zone
-            yield Task(TaskKind.STATEMENTS_DUE, event.id, int(restore.statements_due), values=backup)
-            yield Task(TaskKind.INVOICES_LOST, count=int(restore.invoices_lost), values=backup)
+            backup_time_and_zone = restore.backup_at or "", spec.time_zone
+            yield Task(
+                TaskKind.STATEMENTS_DUE, event.id, int(restore.statements_due), values=backup_time_and_zone
+            )
+            yield Task(TaskKind.INVOICES_LOST, count=int(restore.invoices_lost), values=backup_time_and_zone)
             yield Task(TaskKind.UNCONFIRMED_REFUNDS, event.id, restore.unconfirmed_refunds)
 
     async def _needs_statement(self, event: Event, expiries_ms: Sequence[int]) -> bool:

@@ -28,8 +28,9 @@ class Indexes:
 
         A small event gets a temporary index, so that it does not evict a large event from the shared index.
         """
-        # Read one page from the start (cursor -1) to find out whether the event is small.
-        first_page = await self.ports.queries.registrations(Filter(event), -1, limits.SHARED_INDEX_MIN_ROWS)
+        first_page = await self.ports.queries.registrations(
+            Filter(event), after=-1, limit=limits.SHARED_INDEX_MIN_ROWS
+        )
         temporary = PeopleIndex(self.ports.queries, self.ports.vault, self.notes)
         try:
             yield temporary if len(first_page) < limits.SHARED_INDEX_MIN_ROWS else self.shared

@@ -37,9 +37,9 @@ class Notify(Enum):
 class TaskSpec:
     """How a kind of task is shown and announced.
 
-    `path` is the page that resolves it, relative to the event unless it begins with `/console`. `role` is the
-    lowest role that can resolve it. `detail` fills `{said}` in its text. A task without an event is hidden
-    from members who are limited to single events, unless it is `for_everybody`.
+    `path` is the page that resolves the task, relative to the event unless it begins with `/console`. `role`
+    is the lowest role that can resolve it. `detail` formats the variable part of its text. A task without an
+    event is hidden from members who are limited to single events, unless it is `visible_to_all`.
     """
 
     path: str
@@ -71,8 +71,10 @@ def _lost_period(task: Task, fmt: Formatter) -> str:
 
 
 def _refused_price_text(task: Task, fmt: Formatter) -> str:
-    provider, why, currency, limit_minor = task.values
-    return describe_refusal(provider, UnpayablePrice(why, task.amount_minor, currency, int(limit_minor)), fmt)
+    provider, reason, currency, limit_minor = task.values
+    return describe_refusal(
+        provider, UnpayablePrice(reason, task.amount_minor, currency, int(limit_minor)), fmt
+    )
 
 
 def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:

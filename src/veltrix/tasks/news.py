@@ -54,17 +54,21 @@ class NotificationState(msgspec.Struct):
         """Return the tasks that are due for a notification, and mark them as notified."""
         tasks = {task.id: task for task in listing.tasks if task.kind.spec.notify is not Notify.NEVER}
         self.tasks = {
-            name: last for name, last in self.tasks.items() if name in tasks or last.event in listing.outdated
+            task_id: last
+            for task_id, last in self.tasks.items()
+            if task_id in tasks or last.event in listing.outdated
         }
         if now_ms < self.tasks_ms + limits.TASK_BATCH_MS:
             return []
-        news = [task for task in tasks.values() if _is_news(task, self.tasks.get(task.id), now_ms)]
-        for task in news:
-            recalled_ms = task.deadline_ms if task.is_near_deadline(now_ms) else 0
+        due_tasks = [task for task in tasks.values() if _is_news(task, self.tasks.get(task.id), now_ms)]
+        for task in due_tasks:
+            reminded_deadline_ms = task.deadline_ms if task.is_near_deadline(now_ms) else 0
             is_repeat = task.id in self.tasks and self.tasks[task.id].cases.issuperset(task.cases)
-            self.tasks[task.id] = Notified(task.event, now_ms, frozenset(task.cases), recalled_ms, is_repeat)
+            self.tasks[task.id] = Notified(
+                task.event, now_ms, frozenset(task.cases), reminded_deadline_ms, is_repeat
+            )
             self.tasks_ms = now_ms
-        return news
+        return due_tasks
 
     def take_sales(self, listing: Listing, zone: str, now_ms: int) -> list[Sale]:
         """Return the sales since the last summary and record the new totals, at most once each morning.
@@ -72,8 +76,8 @@ class NotificationState(msgspec.Struct):
         The first call only records the totals.
         """
         # Wait until the totals of every event have been computed at least once.
-        is_counted = all(snapshot.counted_ms for snapshot in listing.snapshots.values())
-        if not is_counted or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
+        has_all_totals = all(snapshot.counted_ms for snapshot in listing.snapshots.values())
+        if not has_all_totals or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
             return []
         sales = []
         for event, view in listing.views.items():

@@ -134,10 +134,13 @@ class TaskOperations:
         problems=("bad_cursor",),
     )
     async def search(self, request: HttpRequest, key: ApiKey, query: Query) -> SearchResult:
-        text, result, now_s = query.get("q", ""), SearchResult([]), self.ports.clock.monotonic_s
+        text, result, monotonic_s = query.get("q", ""), SearchResult([]), self.ports.clock.monotonic_s
         if len(text) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query("q", "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
-        cursor, until_s = parse_cursor(query, "search", key.organizer, str), now_s() + limits.SEARCH_ALL_S
+        cursor, deadline_s = (
+            parse_cursor(query, "search", key.organizer, str),
+            monotonic_s() + limits.SEARCH_ALL_S,
+        )
         if not search_words(text):
             return result
         events = {
@@ -153,8 +156,8 @@ class TaskOperations:
                     PeopleQuery(Filter(event.id), text, limit=limits.SEARCH_ALL_ORDERS)
                 )
                 invited = await self._invited(event, index, text) if matches.complete else []
-            is_enough = now_s() > until_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
-            if not matches.complete or (is_enough and position != cursor):
+            is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
+            if not matches.complete or (is_limit_reached and position != cursor):
                 result.next_cursor = encode_cursor("search", key.organizer, position)
                 break
             if (orders := await self._orders(matches.registrations)) or invited:

@@ -103,7 +103,7 @@ class OrganizationCauses:
         if (restore := await self.restores.last()) is None:
             return
         if await self.restores.is_announced(organizer):
-            until_ms = restore.restored_ms + -restore.restored_ms % 60_000  # the text shows whole minutes
+            until_ms = restore.restored_ms + -restore.restored_ms % 60_000  # round up to a whole minute
             times = map(format_timestamp, (restore.backup_ms, until_ms))
             yield Task(TaskKind.RESTORED, values=(*times, views[0].event.spec.time_zone if views else "UTC"))
             for event in (view.event for view in views):
@@ -146,7 +146,7 @@ class OrganizationCauses:
         An unmatched transfer is due when its event starts.
         """
         deadlines = defaultdict[tuple[TaskKind, str], dict[str, int]](dict)
-        refunds_of = defaultdict[tuple[TaskKind, str], set[str]](set)
+        refund_orders = defaultdict[tuple[TaskKind, str], set[str]](set)
         for payment in await self.payments.problems.indexed(organizer):
             event = payment.document.event
             for problem in await self.payments.problems.open_problems(payment):
@@ -156,24 +156,24 @@ class OrganizationCauses:
                     deadlines[TaskKind.LOST_DISPUTES, event][payment.id] = 0
                 else:
                     deadlines[TaskKind.FAILED_REFUNDS, event][f"{payment.id}/{problem}"] = 0
-                    refunds_of[TaskKind.FAILED_REFUNDS, event].update(
+                    refund_orders[TaskKind.FAILED_REFUNDS, event].update(
                         refund.registration for refund in payment.value.refunds if refund.id == problem
                     )
         specs = {view.event.id: view.event.spec for view in upcoming}
         for unmatched_payment in one_for_each_payment(await self.unmatched.list_open(organizer)):
-            event, is_unknown = (
+            event, lacks_reference = (
                 unmatched_payment.document.event,
                 unmatched_payment.value.reason is Reason.NO_REFERENCE,
             )
-            kind = TaskKind.NO_REFERENCE if is_unknown else TaskKind.UNCLEAR_PAYMENTS
+            kind = TaskKind.NO_REFERENCE if lacks_reference else TaskKind.UNCLEAR_PAYMENTS
             deadlines[kind, event][unmatched_payment.id] = specs[event].starts_ms() if event in specs else 0
         for records in reversed(await self.unaccounted.unsettled(organizer)):
             deadlines[TaskKind.UNACCOUNTED, ""][records[0].id] = 0
         now_ms = self.ports.clock.now_ms()
-        for (kind, event), by_case in deadlines.items():
-            next_ms = min((due_ms for due_ms in by_case.values() if due_ms > now_ms), default=0)
-            task = Task.of(kind, event, list(by_case), next_ms)
-            yield msgspec.structs.replace(task, refunds_of=frozenset(refunds_of[kind, event]))
+        for (kind, event), deadline_by_case in deadlines.items():
+            next_ms = min((due_ms for due_ms in deadline_by_case.values() if due_ms > now_ms), default=0)
+            task = Task.of(kind, event, list(deadline_by_case), next_ms)
+            yield msgspec.structs.replace(task, refunds_of=frozenset(refund_orders[kind, event]))
 
     async def _waiting_refunds(self, organizer: str) -> AsyncIterator[Task]:
         """Yield the tasks for refunds that are delayed because the balance at the payment provider is too
@@ -195,8 +195,10 @@ class OrganizationCauses:
             yield Task(kind, values=(provider, currency), amount_minor=sum(by_payment.values()), path=path)
 
     async def _provider(self, organizer: str) -> AsyncIterator[Task]:
-        refusing = await organizers_with_refused_webhooks(self.ports.documents, self.ports.clock.now_ms())
-        if organizer in refusing:
+        affected_organizers = await organizers_with_refused_webhooks(
+            self.ports.documents, self.ports.clock.now_ms()
+        )
+        if organizer in affected_organizers:
             yield Task(TaskKind.REFUSED_WEBHOOKS)
         if (account := await self.payments.accounts.of(organizer)) and not account.reads_disputes:
             yield Task(TaskKind.DISPUTES_UNREADABLE)

@@ -1,6 +1,6 @@
 """Builds an organizer's to-do list of tasks.
 
-Tasks that need queries for each event are stored in a snapshot. They are recomputed ("counted") after the
+Tasks that need queries for each event are stored in a snapshot. They are recomputed after the
 event publishes a fact, the record of a committed change. Tasks whose causes publish no fact are polled.
 Snapshots are only a cache: if they are missing, as after an upgrade, all tasks are computed again.
 """
@@ -34,10 +34,10 @@ _ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
 
 
 class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An event's cached results of `EventCauses.count` and `EventCauses.poll`.
+    """An event's cached tasks and totals.
 
-    All fields except `polled` were computed at `counted_ms`, and reflect the command log before
-    `next_offset`.
+    `polled` holds the tasks from `EventTaskFinder.poll`. The tasks in `counted` and the totals come from
+    `EventTaskFinder.compute`, which ran at `counted_ms` and saw the command log before `next_offset`.
     """
 
     next_offset: int = -1
@@ -53,7 +53,7 @@ _UNCOUNTED: Final = Snapshot()
 
 
 class Listing(NamedTuple):
-    """The tasks by urgency, with their events. For `outdated` events, the tasks are the last known ones."""
+    """The tasks by urgency, with their events. The tasks of `outdated_events` come from stale snapshots."""
 
     tasks: list[Task]
     views: dict[str, EventView]
@@ -95,10 +95,10 @@ class TaskList:
             ports.documents, signer, ports.entropy, "task_snapshots", dict[str, Snapshot]
         )
         self._last_facts: dict[str, tuple[int, int]] = {}
-        """The offset and time of each event's last fact since `_following_ms`."""
+        """The offset and time of each event's last fact since `_tracking_since_ms`."""
         self._following_ms = self._clock.now_ms()
         self._deferred_ms: dict[str, int] = {}
-        """The time since which each busy event's recount has been postponed."""
+        """The time since which each busy event's recomputation has been postponed."""
         self.changed_organizers: set[str] = set()
 
     def apply_fact(self, numbered: NumberedFact) -> None:
@@ -127,25 +127,25 @@ class TaskList:
         return listing._replace(tasks=[task for task in listing.tasks if task.event in ("", event.id)])
 
     async def of_organizer(self, organizer: str) -> Listing:
-        """List the tasks for a request.
+        """List all of an organizer's tasks while an HTTP request waits.
 
-        Within a time limit, refresh changed events and those with polled tasks.
+        Changed events and events with polled tasks are refreshed only until `TASK_REQUEST_S` has passed.
         """
         views, stored = (
             [view async for view in all_events(self._queries, organizer)],
             await self._load(organizer),
         )
-        until_s, changes = self._clock.monotonic_s() + limits.TASK_REQUEST_S, {}
+        deadline_s, changes = self._clock.monotonic_s() + limits.TASK_REQUEST_S, {}
         for view in sorted(views, key=lambda view: stored.get(view.event.id, _UNCOUNTED).counted_ms):
             old = stored.get(view.event.id, _UNCOUNTED)
-            count = self._is_outdated(view, old)
-            is_due = (count or old.polled) and self._clock.monotonic_s() < until_s
-            if is_due and (new := await self._refresh(view, old, count=count)) != old:
+            recompute = self._is_outdated(view, old)
+            is_due = (recompute or old.polled) and self._clock.monotonic_s() < deadline_s
+            if is_due and (new := await self._refresh(view, old, count=recompute)) != old:
                 changes[view.event.id] = new
         await self._save(organizer, changes)
         return await self._listing(organizer, views, stored | changes)
 
-    async def review(self, organizer: str, give_way: Callable[[], Awaitable[None]]) -> Listing:
+    async def review(self, organizer: str, throttle: Callable[[], Awaitable[None]]) -> Listing:
         """List the tasks in the background: poll every event, and catch up on facts that this process
         missed.
         """
@@ -153,15 +153,15 @@ class TaskList:
             [view async for view in all_events(self._queries, organizer)],
             await self._load(organizer),
         )
-        counting_s, changes = 0.0, {}
+        elapsed_s, changes = 0.0, {}
         for view in sorted(views, key=lambda view: view.event.status not in UPCOMING):
             old, began_s = stored.get(view.event.id, _UNCOUNTED), self._clock.monotonic_s()
-            count = counting_s < limits.TASK_REVIEW_S and self._needs_count(view, old)
-            if (new := await self._refresh(view, old, count=count)) != old:
+            recompute = elapsed_s < limits.TASK_REVIEW_S and self._needs_count(view, old)
+            if (new := await self._refresh(view, old, count=recompute)) != old:
                 changes[view.event.id] = new
-            if count:
-                await give_way()
-                counting_s += self._clock.monotonic_s() - began_s
+            if recompute:
+                await throttle()
+                elapsed_s += self._clock.monotonic_s() - began_s
         await self._save(organizer, changes)
         return await self._listing(organizer, views, stored | changes)
 
@@ -171,9 +171,10 @@ class TaskList:
         return offset >= snapshot.next_offset != view.next_offset
 
     def _needs_count(self, view: EventView, snapshot: Snapshot) -> bool:
-        """Return whether to recount an event now.
+        """Return whether to recompute an event's tasks now.
 
-        A busy event is recounted once quiet, or every few minutes. After restarts, a past event is recounted
+        An event that keeps changing is deferred until it is quiet, for at most `TASK_PAUSE_MAX_MS`. If facts
+        may have been missed, as after a restart, upcoming events are recomputed immediately, and other events
         at most once a day.
         """
         now_ms = self._clock.now_ms()

@@ -11,7 +11,6 @@ class WalletPassContent(NamedTuple):
 
     registration: str
     seat: int
-    """The ticket number."""
     holder: int
     """The holder version, which rises with each transfer of the ticket."""
     event: str

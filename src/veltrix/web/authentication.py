@@ -9,7 +9,7 @@ import hmac
 import re
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from veltrix.domain.identifiers import KEY
 from veltrix.ports.access import Access, ApiKey, Scope
@@ -55,6 +55,12 @@ def api_key_from(
     return stored, f"{KEY_PREFIX}{key_id}_{secret}"
 
 
+class _CachedKey(NamedTuple):
+    key: ApiKey
+    expires_s: float
+    loaded_s: float
+
+
 class Authenticator:
     """Verifies API keys. A key is cached for two seconds, so a revocation takes that long. While the store is
     unavailable, cached keys stay valid for up to another minute."""
@@ -62,8 +68,7 @@ class Authenticator:
     def __init__(self, access: Access, clock: Clock) -> None:
         self._access = access
         self._clock = clock
-        self._cache: OrderedDict[str, tuple[ApiKey, float, float]] = OrderedDict()
-        """By key id: the key, when the entry expires, and when the key was last read from the store."""
+        self._cache: OrderedDict[str, _CachedKey] = OrderedDict()
 
     async def identify(self, request: HttpRequest) -> ApiKey | None:
         """The request's API key, or None without an Authorization header. Raises `Problem` unauthorized."""
@@ -84,19 +89,19 @@ class Authenticator:
     async def _find(self, key_id: str) -> ApiKey | None:
         now_s = self._clock.monotonic_s()
         cached = self._cache.get(key_id)
-        if cached is not None and now_s < cached[1]:
-            return cached[0]
+        if cached is not None and now_s < cached.expires_s:
+            return cached.key
         try:
             api_key = await self._access.find(key_id)
         except PortError:
             cached = self._cache.get(key_id)  # a concurrent read may have seen its revocation
-            if cached is None or now_s > cached[2] + _OUTAGE_CACHE_TTL_S:
+            if cached is None or now_s > cached.loaded_s + _OUTAGE_CACHE_TTL_S:
                 raise
-            self._cache[key_id] = (cached[0], now_s + _CACHE_TTL_S, cached[2])
-            return cached[0]
+            self._cache[key_id] = _CachedKey(cached.key, now_s + _CACHE_TTL_S, cached.loaded_s)
+            return cached.key
         self._cache.pop(key_id, None)
         if api_key is not None:
-            self._cache[key_id] = (api_key, now_s + _CACHE_TTL_S, now_s)
+            self._cache[key_id] = _CachedKey(api_key, now_s + _CACHE_TTL_S, now_s)
             if len(self._cache) > _CACHED_KEYS_MAX:
                 self._cache.popitem(last=False)
         return api_key

@@ -1,5 +1,8 @@
-"""Pagination cursors and page sizes. A cursor is opaque to clients, and valid only for the list that returned
-it: it contains the `kind` of list and the id of the list's owner (`of`)."""
+"""Pagination cursors and page sizes.
+
+A cursor is opaque to clients, and valid only for the list that returned it: it contains the `kind` of list
+and the id of the list's `owner`.
+"""
 
 from __future__ import annotations
 
@@ -32,12 +35,12 @@ class _Cursor(msgspec.Struct, array_like=True):
 _decoder = msgspec.json.Decoder(_Cursor)
 
 
-def encode_cursor(kind: str, of: str, after: int | str) -> str:
+def encode_cursor(kind: str, owner: str, after: int | str) -> str:
     """The cursor of the next page, which begins after `after`."""
-    return base64.urlsafe_b64encode(msgspec.json.encode(_Cursor(kind, of, after))).decode().rstrip("=")
+    return base64.urlsafe_b64encode(msgspec.json.encode(_Cursor(kind, owner, after))).decode().rstrip("=")
 
 
-def parse_cursor(query: dict[str, str], kind: str, of: str, expected: type[T]) -> T | None:
+def parse_cursor(query: dict[str, str], kind: str, owner: str, position_type: type[T]) -> T | None:
     """The position after which the page begins; None for the first page. Raises `Problem` bad_cursor."""
     text = query.get("cursor")
     if text is None:
@@ -49,20 +52,20 @@ def parse_cursor(query: dict[str, str], kind: str, of: str, expected: type[T]) -
         cursor = _decoder.decode(raw)
     except (ValueError, binascii.Error, msgspec.DecodeError):
         raise Problem("bad_cursor") from None
-    if cursor.kind != kind or cursor.of != of or type(cursor.after) is not expected:
+    if cursor.kind != kind or cursor.of != owner or type(cursor.after) is not position_type:
         raise Problem("bad_cursor")
     return cursor.after
 
 
-def encode_time_cursor(kind: str, of: str, time_ms: int, record: str) -> str:
+def encode_time_cursor(kind: str, owner: str, time_ms: int, record: str) -> str:
     """The cursor that continues after this record, in a list that is sorted newest first."""
-    return encode_cursor(kind, of, f"{time_ms}/{record}")
+    return encode_cursor(kind, owner, f"{time_ms}/{record}")
 
 
-def parse_time_cursor(query: dict[str, str], kind: str, of: str) -> tuple[int, str] | None:
+def parse_time_cursor(query: dict[str, str], kind: str, owner: str) -> tuple[int, str] | None:
     """The time and id of the record after which the page begins; None for the first page. Raises `Problem`
     bad_cursor."""
-    text = parse_cursor(query, kind, of, str)
+    text = parse_cursor(query, kind, owner, str)
     if text is None:
         return None
     match = _POSITION.fullmatch(text)
@@ -93,7 +96,7 @@ def paginate(
     A cursor names the first item of its page, so nothing is skipped if earlier items are removed. If the
     named item was removed, the cursor is rejected. Items with equal names are distinguished by their order.
     """
-    owner = hashlib.sha256(request.scope["path"].encode()).hexdigest()[:16]  # a path may contain a link
+    owner = hashlib.sha256(request.scope["path"].encode()).hexdigest()[:16]  # a path may hold a secret
     seen, positions = Counter[str](), list[str]()
     for name in map(name_of, items):
         seen[name] += 1

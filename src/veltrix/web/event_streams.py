@@ -48,8 +48,8 @@ class StreamSource(Protocol):
 class StreamClient:
     """One connected client.
 
-    `changed` is true if `wake` was called since the source last checked for news. `beats` counts the
-    heartbeats since the last successful write.
+    `changed` is true if `wake` was called since the source last checked for an event. `pending_heartbeats`
+    counts the heartbeats since the last successful write.
     """
 
     __slots__ = ("_future", "_woken", "beats", "changed", "task")
@@ -86,7 +86,7 @@ class StreamClient:
 
 @dataclass(slots=True)
 class EventStreamResponse:
-    """A `text/event-stream` response. `seen` is the id of the last event that the client has."""
+    """A `text/event-stream` response. `last_seen_id` identifies the client's last event."""
 
     hub: StreamHub
     source: StreamSource

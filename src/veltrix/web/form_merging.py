@@ -15,14 +15,17 @@ from typing import Any, Final
 
 SEEN: Final = "seen"
 VERSION: Final = "version"
-_ROW: Final = re.compile(r"([a-z]+)(\d+)\.(.+)")
+_ROW: Final = re.compile(r"(?P<prefix>[a-z]+)(?P<number>\d+)\.(?P<suffix>.+)")
 _HASH_BYTES: Final = 5
 
 
 @dataclass(slots=True)
 class MergeResult:
-    """The merged fields, and the conflicts. `theirs` has the stored value of each field that both sides
-    changed; `removed` has the keys of rows that this user changed and others removed."""
+    """The merged fields of a form.
+
+    `conflicts` has the stored value of each field that both sides changed. `removed_rows` has the keys of
+    rows that this user changed and others removed.
+    """
 
     fields: dict[str, str]
     theirs: dict[str, str] = field(default_factory=dict)
@@ -82,8 +85,8 @@ def _row_numbers(current: Mapping[str, str]) -> dict[str, dict[str, int]]:
     """For each row prefix, the number of each row by its key."""
     numbers: dict[str, dict[str, int]] = {}
     for name, text in current.items():
-        if (match := _ROW.fullmatch(name)) and match[3] == "key":
-            numbers.setdefault(match[1], {})[text] = int(match[2])
+        if (match := _ROW.fullmatch(name)) and match["suffix"] == "key":
+            numbers.setdefault(match["prefix"], {})[text] = int(match["number"])
     return numbers
 
 
@@ -92,7 +95,7 @@ def _current_field_name(
 ) -> tuple[str | None, str]:
     """The current name of a submitted field (None if its row was removed), and the key of its row."""
     match = _ROW.fullmatch(name)
-    if match is None or match[1] not in rows:
+    if match is None or match["prefix"] not in rows:
         return name, ""
     prefix, number, suffix = match.groups()
     key = submitted.get(f"{prefix}{number}.key", "")

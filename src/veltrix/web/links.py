@@ -37,7 +37,7 @@ class LinkClaim(NamedTuple):
 
 
 class TicketClaim(NamedTuple):
-    """The ticket number (`seat`) and holder version that a ticket code proves."""
+    """The ticket number and holder version that a ticket code proves."""
 
     seat: int
     holder: int
@@ -126,13 +126,15 @@ class Links:
                 return LinkClaim(link.registration, holder)
         return None
 
-    def verify_ticket(self, event: str, text: str, floors: Iterable[int] = (1,)) -> TicketClaim | None:
-        """Verify a ticket code of the event, trying holder versions upwards from each of `floors`."""
+    def verify_ticket(
+        self, event: str, text: str, first_versions: Iterable[int] = (1,)
+    ) -> TicketClaim | None:
+        """Verify a ticket code, trying holder versions upwards from each of `first_versions`."""
         ticket = self.signer.read_ticket(text)
         if ticket is None:
             return None
-        for floor in floors:
-            for holder in range(floor, floor + HOLDERS_TRIED):
+        for first_version in first_versions:
+            for holder in range(first_version, first_version + HOLDERS_TRIED):
                 if self.signer.verify_ticket(ticket, event, holder):
                     return TicketClaim(ticket.seat, holder)
         return None

@@ -53,7 +53,7 @@ CURSOR: Final = QueryParam(
 
 
 def limit_param(default: int | None) -> QueryParam:
-    """The parameter `limit` of a list that has `default` items without it; None means all."""
+    """Describe a list's `limit` parameter. `default` is the default page size, or None for all items."""
     schema = {"type": "integer", "minimum": 1, "maximum": limits.PAGE_MAX_ROWS}
     if default is not None and default <= limits.PAGE_MAX_ROWS:
         return QueryParam("limit", "Number of items per page.", schema | {"default": default})
@@ -74,9 +74,10 @@ BY_REF_CHANGING: Final = (*BY_REF, Refusal.EVENT_CANCELLED, Refusal.NOT_ACTIVE, 
 class BodySchema:
     """A request or response body: its msgspec type and its media type.
 
-    As `type`, a tuple means one of several types, and None means text. `patch_of`: the body is a merge patch
-    of this type. `example`: a valid request body, for the OpenAPI description. `also`: media types of files
-    that a request may choose instead.
+    - `type`: a tuple means one of several types, and None means text.
+    - `meaning`, `example`: the text and a valid request body for the OpenAPI description.
+    - `patch_of`: the type of which the body is a merge patch.
+    - `other_media_types`: the file formats that a request may choose instead.
     """
 
     type: Any

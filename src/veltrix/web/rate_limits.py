@@ -55,14 +55,14 @@ class LocalBucketStore:
         self._times[key] = time_s
 
     def later_than(self, time_s: float) -> int:
-        return sum(full_s > time_s for full_s in self._times.values())
+        return sum(full_at_s > time_s for full_at_s in self._times.values())
 
 
 class RateLimiter:
     """Limits requests by client address to `rate_per_s` on average, with bursts of `burst`. Forwarded headers
     are accepted only from trusted proxies.
 
-    The store `times` may be shared with other processes, and with other limiters if each has its own `name`.
+    The `buckets` may be shared with other processes, and with other limiters if each has its own `name`.
     """
 
     def __init__(
@@ -115,25 +115,25 @@ class RateLimiter:
     def take(self, address: str, about: str = "", once: str = "") -> int:
         """Take a token and return 0, or return the seconds until a token is available.
 
-        Each value of `about` has a separate bucket. `once` is a deduplication key: repeated calls with the
-        same key take no token, for as long as an empty bucket needs to refill.
+        Each `resource` has a separate bucket. Repeated calls with the same `deduplication_key` take no token,
+        for as long as an empty bucket needs to refill.
         """
         now_s, key = self._clock.monotonic_s(), self._key(address, about)
         repeat_key = f"{key} {once}" if once else ""
         if repeat_key and self._times.get(repeat_key, now_s) > now_s:
             return 0
-        full_s = max(now_s, self._times.get(key, now_s))
-        wait_s = self._wait_s(full_s - now_s)
+        full_at_s = max(now_s, self._times.get(key, now_s))
+        wait_s = self._wait_s(full_at_s - now_s)
         if not wait_s:
-            self._times.put(key, full_s + 1.0 / self._rate_per_s)
+            self._times.put(key, full_at_s + 1.0 / self._rate_per_s)
             if repeat_key:
                 self._times.put(repeat_key, now_s + self._burst / self._rate_per_s)
         return wait_s
 
-    def _key(self, address: str, about: str) -> str:
+    def _key(self, address: str, resource: str) -> str:
         return (
-            f"{self._name}{client_network(address)} {about}"
-            if about
+            f"{self._name}{client_network(address)} {resource}"
+            if resource
             else self._name + client_network(address)
         )
 

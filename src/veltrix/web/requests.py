@@ -80,7 +80,7 @@ class HttpResponse:
         ]
         if self.private:
             head.append((b"cache-control", b"no-store"))
-        if self.status in (204, 304):  # these have no body, and its length is unknown here
+        if self.status in (204, 304):  # no body, so omit Content-Type and Content-Length
             del head[:2]
         await send({"type": "http.response.start", "status": self.status, "headers": head})
         body = b"" if request.method == "HEAD" else self.body
@@ -101,9 +101,9 @@ Created: TypeAlias = Annotated[JsonResponse[T], 201]
 class StreamingResponse:
     """A response whose body is generated while it is sent.
 
-    `still` is called before each chunk and raises `Problem` once the client has lost access. The connection
-    is then closed, so that the client knows that the body is incomplete. `closed` is called when sending
-    ends.
+    `recheck_access` is called before each chunk and raises `Problem` once the client has lost access. The
+    connection is then closed, so that the client knows that the body is incomplete. `on_close` is called when
+    sending ends.
     """
 
     chunks: Callable[[], AsyncGenerator[bytes, None]]
@@ -156,13 +156,13 @@ class HttpRequest:
 
     - `operation`: the access rule of the matched operation.
     - `key`: the organizer's verified API key, if any.
-    - `still`: a callback that checks that a team member still has access.
+    - `recheck_access`: a callback that checks that a team member still has access.
     - `trace`: the `traceparent` of this server's span.
-    - `series`: set when a series changes one of its occurrences.
+    - `series`: set for an internal request that applies a series' change to one of its events.
     - `in_process`: the console or a job sent the request.
-    - `strong`: reads must bypass caches (`consistency=strong`).
+    - `needs_strong_read`: reads must bypass caches (`consistency=strong`).
     - `is_dry_run`: set by a handler that only previews a change, to skip the audit log.
-    - `patience`: the retry policy during an outage.
+    - `retry_policy`: how a form's steps are retried during an outage.
 
     For `Idempotency.RECORD`:
 
@@ -174,11 +174,11 @@ class HttpRequest:
 
     - `languages`, `event_language`: the offered languages, and the fallback language.
     - `branding`: the organizer's branding.
-    - `sites`: the websites that may embed the page in a frame.
-    - `caution`: the key of the text that explains why no real money is paid online.
-    - `invoices`: the settings of the invoice form, if buyers can get invoices.
+    - `embedding_sites`: the websites that may embed the page in a frame.
+    - `test_mode_notice`: the key of the text that explains why no real money is paid online.
+    - `invoice_form_settings`: the settings of the invoice form, if buyers can get invoices.
     - `course`: set if the event is sold only as part of a whole series.
-    - `few_dates`: the number of remaining occurrences, if a pass on sale has more visits.
+    - `remaining_dates`: the number of remaining occurrences, if a pass on sale has more visits.
     - `series_path`: the path of the series page.
     - `last_order`: the order for which this browser tab last went to the payment page.
     """
@@ -339,6 +339,7 @@ class HttpRequest:
             raise
 
     async def drop_body(self) -> None:
+        """Read and discard an upload, unless its size is unknown or excessive, or the client sent Expect."""
         length = self.headers.get(b"content-length", b"")
         if not length.isdigit() or int(length) > limits.UPLOAD_DROPPED_MAX_BYTES or b"expect" in self.headers:
             return
@@ -397,8 +398,7 @@ class HttpRequest:
             message = await self.receive()
 
     async def json(self, decoder: msgspec.json.Decoder[T], max_bytes: int, empty: bytes = b"") -> T:
-        """The decoded body with sanitized strings. `empty` replaces a missing body, if the body is
-        optional."""
+        """Return the decoded body with sanitized strings. A `default` makes the body optional."""
         return sanitize_body(await self.unsanitized_json(decoder, max_bytes, empty))
 
     async def unsanitized_json(
@@ -510,7 +510,7 @@ def body_too_large(max_bytes: int) -> Problem:
 def decode_body(decoder: msgspec.json.Decoder[T], raw: bytes, empty: bytes = b"") -> T:
     """Decode JSON. Raises `Problem` with the invalid fields.
 
-    `empty` replaces an empty body, if the body is optional.
+    `default` replaces an empty body, if the body is optional.
     """
     try:
         return decoder.decode(raw)

@@ -77,16 +77,16 @@ class Router:
         """The route of a path, and its parameters by name. Cached, because most requests share a few
         paths."""
         self._root = _Segment()
-        for endpoint in self.endpoints:
+        for route in self.endpoints:
             segment = self._root
-            for part in endpoint.path.split("/"):
+            for part in route.path.split("/"):
                 if not part.startswith("{"):
                     segment = segment.literals.setdefault(part, _Segment())
                 else:
                     if segment.parameter is None:
                         segment.parameter = _Segment()
                     segment = segment.parameter
-            segment.endpoint = endpoint
+            segment.endpoint = route
 
     def _find(self, path: str) -> tuple[Route, Mapping[str, str]]:
         segment, values = self._root, []
@@ -98,8 +98,8 @@ class Router:
                     return UNKNOWN_PATH, {}
                 values.append(part)
             segment = child
-        endpoint = segment.endpoint
-        return endpoint, dict(zip(endpoint.names, values, strict=False))
+        route = segment.endpoint
+        return route, dict(zip(route.names, values, strict=False))
 
 
 class InProcessRouter:
@@ -118,6 +118,6 @@ class InProcessRouter:
         self._router = router
 
     def find(self, path: str) -> tuple[Route, Mapping[str, str]]:
-        """The endpoint of a path, and its parameters by name."""
+        """The route of a path, and its parameters by name."""
         assert self._router is not None, "operations are called only after the service is built"
         return self._router.find(path)

@@ -28,8 +28,11 @@ BROTLI_FASTEST: Final = 1
 BROTLI_QUICK: Final = 5
 BROTLI_SMALLEST: Final = 11
 REPEATABLE: Final = "veltrix.response.repeatable"
-"""An ASGI extension. Its message precedes a response that depends only on method, URL, `Accept-Encoding` and
-`If-None-Match`. The server may send that response again, and calls the message's `repeat` each time."""
+"""The name of an ASGI extension that lets the HTTP server cache a response.
+
+The application sends a message of this type before a response that depends only on method, URL,
+`Accept-Encoding` and `If-None-Match`. The server calls the message's `repeat` callback on each cache hit.
+"""
 Repeat = Callable[[Scope, Mapping[bytes, bytes]], bytes]
 """A callback that admits and counts a repeated request and returns its trace id.
 
@@ -53,7 +56,8 @@ class SharedContent:
         self._bodies: dict[bytes, bytes] = {}
         self._content_type = content_type
         self._quality = quality
-        # A 304 cannot remove a header, so the headers count too. The tag is weak, as all codings share it.
+        # The ETag covers the headers too, because a 304 cannot remove a header from the client's cached copy.
+        # It is weak, because all codings share it.
         self._etag = b'"%b"' % hashlib.sha256(body + repr(headers).encode()).hexdigest()[:16].encode()
         self._headers = [*headers, (b"etag", b"W/" + self._etag)]
 
@@ -62,8 +66,8 @@ class SharedContent:
 
     def respond(self, request: HttpRequest, cache_control: bytes) -> SharedResponse:
         headers = [*self._headers, (b"cache-control", cache_control)]
-        known = request.headers.get(b"if-none-match", b"")
-        if self._etag in known or known == b"*":
+        client_etags = request.headers.get(b"if-none-match", b"")
+        if self._etag in client_etags or client_etags == b"*":
             return SharedResponse(304, b"", headers, self._content_type, private=False)
         body = self.body
         if coding := best_coding(request.headers.get(b"accept-encoding", b"")):

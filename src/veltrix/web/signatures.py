@@ -6,8 +6,8 @@ of errors.
 - `request: HttpRequest`
 - `key: ApiKey` and `organizer: str`: the caller, in an operation that needs an API key.
 - `draft: str` or `draft_id: str`: the path parameter `{draft}`.
-- `query: Query`: the parameters that `Operation.query` describes. Others are refused; without this argument,
-  before anything else is read.
+- `query: Query`: the parameters declared in `Operation.query`. Unknown parameters are rejected. If a method
+  has no `query` argument, that check comes before all others.
 - `body: DraftIn`: the decoded and sanitized JSON body. See also `NoBody` and `UnreadBody`.
 - `Event`, `CachedEvent` or `RegistrationAccess`: what the path names (`server/wiring/arguments.py`).
 

@@ -1,7 +1,8 @@
 """Lays out the order page: tickets, payment request, menu and cancellation ("give back") options.
 
-In the view models, `seats` are tickets, `TicketView.ticket` is the ticket code, and `spots` are reserved
-seats. `parts["card"]` is the pass section, and `parts["together"]` the booking section.
+Templates fix some names in the view models: `seats` are tickets, `spots` are reserved seats, `back` is the
+refund on cancellation, and a `TicketView` has its code in `ticket` and its position in `place`. A booking is
+a set of orders for several dates (occurrences) of a series.
 """
 
 from __future__ import annotations
@@ -147,7 +148,11 @@ They are replaced with placeholders, so that similar orders can share a cached p
 
 
 class OrderPageBuilder:
-    """Builds an `OrderPage`. `parts` has the sections of other features by name."""
+    """Builds an `OrderPage`.
+
+    `parts` holds the page sections of other features: `card` (the pass, a ticket for several visits),
+    `together` (the booking), `other_dates` (rebooking) and `unreached` (attendees whose mail bounced).
+    """
 
     def __init__(
         self,
@@ -172,9 +177,9 @@ class OrderPageBuilder:
         self._active = [ticket for ticket in self._tickets if ticket.active]
 
     def build(self, colour: str, validity: Validity) -> OrderPage:
-        request, give_back = self._payment_request(), list(self._give_back_options())
-        asks_first = request is not None and bool(self._view.pay_by)
-        menu = list(self._menu(give_back))
+        request, cancellations = self._payment_request(), list(self._give_back_options())
+        must_pay_first = request is not None and bool(self._view.pay_by)
+        menu = list(self._menu(cancellations))
         dialogs = {item.path for item in menu if item.dialog}
         order = self._access.registration
         shows_seats = self._event.spec.hall is not None and self._access.seat is None
@@ -182,12 +187,12 @@ class OrderPageBuilder:
             self._heading(),
             self._all_dates.ticket_count if self._all_dates else _ticket_count(self._view.seats),
             self._cards(colour, validity),
-            [] if self._has_moved else list(self._lines(with_active=not asks_first)),
+            [] if self._has_moved else list(self._lines(with_active=not must_pay_first)),
             request,
-            asks_first,
+            must_pay_first,
             self._money_line(request),
             self._money_dates(request),
-            give_back,
+            cancellations,
             self._give_back_title(),
             menu,
             frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
@@ -210,8 +215,8 @@ class OrderPageBuilder:
         label.
         """
         first = next((other for other in self._active if not other.is_donation), None)
-        is_own = ticket.is_donation or ticket is first
-        name = ticket.attendee or (self._view.name if is_own else "")
+        is_buyers_ticket = ticket.is_donation or ticket is first
+        name = ticket.attendee or (self._view.name if is_buyers_ticket else "")
         return name or str(self._text["seat"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: Validity) -> list[TicketCard]:
@@ -256,7 +261,7 @@ class OrderPageBuilder:
         occurrence can be paid online or by bank transfer.
         """
         payment, booking, text = self._view.payment, self._booking, self._text
-        link, own_request = self._access.link or "", None
+        link, single_date_request = self._access.link or "", None
         at_door = payment is not None and payment.at_door
         if payment is not None and needs_mail_code(self._access.registration):
             # An order with an unconfirmed address is at first held for minutes, too short for a bank
@@ -266,7 +271,7 @@ class OrderPageBuilder:
             return PaymentRequest(payment.due, "", transfer, online, link)
         if payment is not None and payment.due:
             label = "pay_online" if payment.transfer or at_door else "pay_now"
-            own_request = PaymentRequest(
+            single_date_request = PaymentRequest(
                 payment.due,
                 text["money_due_at_door" if at_door else "money_due"].format(amount=payment.due),
                 payment.transfer,
@@ -274,13 +279,13 @@ class OrderPageBuilder:
                 link,
             )
         if not (booking and booking.due):
-            return own_request
+            return single_date_request
         if (
-            own_request
-            and (own_request.transfer or own_request.online)
+            single_date_request
+            and (single_date_request.transfer or single_date_request.online)
             and not (booking.transfer or booking.online)
         ):
-            return own_request
+            return single_date_request
         sentence = text["money_due_all_at_door" if at_door else "money_due_all"].format(amount=booking.due)
         if booking.online or not (payment and payment.online):
             return PaymentRequest(booking.due, sentence, booking.transfer, booking.online, booking.pays_by)
@@ -304,6 +309,7 @@ class OrderPageBuilder:
         return phrases
 
     def _money_dates(self, request: PaymentRequest | None) -> int:
+        """Return how many dates the payment summary covers, or 0 if the page should not state it."""
         if self._all_dates:  # a payment request already says that it covers all dates
             return self._all_dates.date_count if self._booking.total and request is None else 0
         payment = self._view.payment
@@ -312,7 +318,7 @@ class OrderPageBuilder:
     def _give_back_title(self) -> str:
         if self._view.status in _WITHDRAW_TEXTS and self._access.seat is None:
             return str(self._text[_WITHDRAW_TEXTS[self._view.status]])
-        # `returns` lists the cancellable dates, and `whole` means that they can only be cancelled together.
+        # `whole` means that the booking's dates can only be cancelled together.
         if self._booking and self._booking.returns and (self._booking.whole or not self._view.may_cancel):
             return str(self._text["give_back_all_dates"])
         if self._parts["card"] or (self._view.status == "held" and self._access.seat is None):
@@ -387,13 +393,13 @@ class OrderPageBuilder:
             path="dates/cancel",
         )
 
-    def _menu(self, give_back: list[GiveBackOption]) -> Iterator[MenuItem]:
+    def _menu(self, cancellations: list[GiveBackOption]) -> Iterator[MenuItem]:
         view, text, rebooking = self._view, self._text, self._parts["other_dates"]
         if view.may_change:
             yield MenuItem(text["change"], "change", "edit", dialog=False)
         if self._parts["companion_tickets"]:
             yield MenuItem(text["companion_add"], "companion", "plus")
-        if any(ticket.more for ticket in self._tickets):
+        if any(ticket.more for ticket in self._tickets):  # `more` lists the add-ons on offer
             yield MenuItem(text["addon_add"], "addons", "plus")
         # Offer the dialog unless the order was rebooked, or the dialog would only say that it cannot be.
         if rebooking and not rebooking["instead"] and rebooking["why"] != text["date_not"]:
@@ -406,8 +412,8 @@ class OrderPageBuilder:
         if view.permissions:
             yield MenuItem(text["permissions"], "permissions", "shield")
         yield MenuItem(text["details"], "details", "document", _joined(view.name, view.email))
-        if give_back:
-            refund = give_back[0].refund
+        if cancellations:
+            refund = cancellations[0].refund
             hint = text["refund_up_to"].format(amount=refund.amount) if refund and refund.amount else ""
             hint = "" if self._booking and not self._booking.whole else hint
             yield MenuItem(self._give_back_title(), "cancel", "undo", hint, danger=True)

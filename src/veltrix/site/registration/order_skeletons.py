@@ -43,11 +43,11 @@ _FREE_TEXT_KINDS: Final = frozenset(map(QuestionKind, ("text", "long_text", "ema
 """The kinds of question for which the page depends only on whether there is an answer."""
 
 
-def _fields_except(kind: type, names: str) -> Callable[[Any], object]:
+def _fields_except(struct_type: type, names: str) -> Callable[[Any], object]:
     """Return a function that copies all but the named fields into a struct, which can encode `UNSET`."""
-    others = [name for name in kind.__annotations__ if name not in names.split()]
-    struct, read = defstruct(kind.__name__, others), attrgetter(*others)
-    return lambda value: struct(*read(value))
+    kept_names = [name for name in struct_type.__annotations__ if name not in names.split()]
+    struct, read_fields = defstruct(struct_type.__name__, kept_names), attrgetter(*kept_names)
+    return lambda value: struct(*read_fields(value))
 
 
 _order_key: Final = _fields_except(
@@ -75,7 +75,7 @@ Arrange = Callable[[RegistrationPageView], OrderModel]
 
 
 class _Skeleton(NamedTuple):
-    """A model with placeholders, their numbered values, and the order and second it was built for."""
+    """A cached model, with the values of its numbered placeholders and the order it was built for."""
 
     model: OrderModel
     numbered: dict[str, object]
@@ -102,31 +102,31 @@ class OrderSkeletons:
         self,
         access: RegistrationAccess,
         builder: RegistrationViewBuilder,
-        arrange: Arrange,
-        inputs: object,
+        build_model: Arrange,
+        other_inputs: object,
         placeholders: Placeholders,
         now_ms: int,
     ) -> OrderModel:
-        """Return the order's model with placeholders, and store the order's personal values in
-        `placeholders`.
+        """Return the order's model with placeholders, and store the personal values in `placeholders`.
 
-        `arrange` builds the model from a view. `inputs` must hold all other data that `arrange` reads,
-        because it becomes part of the cache key.
+        `other_inputs` must hold all data that `build_model` reads besides the view, because it becomes part
+        of the cache key.
         """
-        order, shape = access.registration, self._shape(access, builder, inputs)
+        order, shape = access.registration, self._shape(access, builder, other_inputs)
         placeholders.known[access.link] = placeholders.name("link", access.link)
         for index, ticket in enumerate(order.seats):
             placeholders.known[ticket.number] = placeholders.name(f"number{index}", ticket.number)
-        cached, second = self._by_shape.get(shape), now_ms // SECOND_MS
-        if cached is not None and cached.is_proven and cached.second == second:
+        cached, now_s = self._by_shape.get(shape), now_ms // SECOND_MS
+        if cached is not None and cached.is_proven and cached.second == now_s:
             placeholders.numbered.update(cached.numbered)
             self._fill_placeholders(order, builder, cached.model, placeholders)
             return cached.model
-        model = _with_placeholders(order, builder.view(), arrange, placeholders)
+        model = _with_placeholders(order, builder.view(), build_model, placeholders)
         if shape is not None and (cached or len(self._by_shape) < limits.PAGES_CACHED):
-            numbered = dict(placeholders.numbered)
-            is_proven = cached is not None and cached.order != order.id and cached[:2] == (model, numbered)
-            self._by_shape[shape] = _Skeleton(model, numbered, order.id, second, is_proven)
+            values = dict(placeholders.numbered)
+            # Proven if another order produced the same model and placeholder values.
+            is_proven = cached is not None and cached.order != order.id and cached[:2] == (model, values)
+            self._by_shape[shape] = _Skeleton(model, values, order.id, now_s, is_proven)
         return model
 
     def _shape(
@@ -138,11 +138,11 @@ class OrderSkeletons:
         order, person = access.registration, builder.reader
         if person is None or access.seat is not None or order.booking or order.former_holders:
             return None
-        blank = _blank_order(order, self._event), self._blank_person(person), builder.personal_data.seats
-        return identity_of((blank, seat_warnings(order, self._event.spec), builder.circumstances(), inputs))
+        shapes = _blank_order(order, self._event), self._blank_person(person), builder.personal_data.seats
+        return identity_of((shapes, seat_warnings(order, self._event.spec), builder.circumstances(), inputs))
 
     def _blank_person(self, person: Person) -> object:
-        def blank(answers: Mapping[str, object]) -> object:
+        def mask_free_text(answers: Mapping[str, object]) -> object:
             return {key: bool(value) if key in self._free_texts else value for key, value in answers.items()}
 
         return (
@@ -151,7 +151,7 @@ class OrderSkeletons:
                 attendee and (bool(attendee.name), bool(attendee.email))
                 for attendee in (person, *person.attendees)
             ],
-            [answers and blank(answers) for answers in (person.answers, *person.seat_answers)],
+            [answers and mask_free_text(answers) for answers in (person.answers, *person.seat_answers)],
             list(map(_consent_key, person.consents)),
         )
 
@@ -168,9 +168,9 @@ class OrderSkeletons:
         view, person = model.view, builder.reader
         assert person is not None, "the order has a shape"
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
-        shown = {str(item.number): item for item in view.seats}
+        views_by_placeholder = {str(item.number): item for item in view.seats}
         for index, item in enumerate(order.seats):
-            if ticket := shown.get(placeholders.known[item.number]):
+            if ticket := views_by_placeholder.get(placeholders.known[item.number]):
                 identity = builder.ticket_identity(index, item, is_valid=bool(ticket.ticket))
                 _ticket_placeholders(index, identity, placeholders)
         if model.page.spots:
@@ -186,11 +186,11 @@ class OrderSkeletons:
 
 
 def _with_placeholders(
-    order: Registration, view: RegistrationPageView, arrange: Arrange, placeholders: Placeholders
+    order: Registration, view: RegistrationPageView, build_model: Arrange, placeholders: Placeholders
 ) -> OrderModel:
     """Build the model with placeholders.
 
-    Texts are replaced before `arrange`, which combines them, and ticket numbers after it.
+    Texts are replaced before `build_model`, which combines them, and ticket numbers after it.
     """
     payment, indexes = view.payment, {ticket.number: index for index, ticket in enumerate(order.seats)}
     if payment and payment.transfer:
@@ -200,7 +200,7 @@ def _with_placeholders(
         for ticket_view in view.seats
     ]
     texts: dict[str, Any] = {name: placeholders.name(name, getattr(view, name)) for name in _OWN_TEXTS}
-    view, page, schedules = arrange(view._replace(seats=ticket_views, payment=payment, **texts))
+    view, page, schedules = build_model(view._replace(seats=ticket_views, payment=payment, **texts))
     page = page._replace(spots=placeholders.name("spots", page.spots))
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
@@ -242,11 +242,11 @@ def _blank_account(account: Account, first_number: int, event: Event) -> object:
         (_charge_key(charge), charge.seat - first_number, charge.order == account.order)
         for charge in account.charges
     ]
-    numbers = {payment.id: number for number, payment in enumerate(account.payments)}
+    payment_indexes = {payment.id: number for number, payment in enumerate(account.payments)}
     funds = [
         (
             _funds_key(part),
-            numbers.get(part.payment),
+            payment_indexes.get(part.payment),
             part.seat - first_number if part.seat else None,
             part.order == account.order,
         )

@@ -109,7 +109,8 @@ class PayPages:
             record = await self._payments.check_on_return(record)
         url_payment = await self._payment_from_url(request, access)
         if url_payment is not None and url_payment.value.return_url:
-            if record is None and url_payment.value.stage is Stage.OPEN:  # the log is ahead of the record
+            if record is None and url_payment.value.stage is Stage.OPEN:
+                # The registration shows no open payment any more, so the payment record is stale.
                 url_payment = await self._payments.check_on_return(url_payment)
             return _redirect_to_shop(url_payment.value.return_url, _result(url_payment.value, now_ms))
         result = "paid" if record is None else _result(record.value, now_ms)
@@ -135,8 +136,8 @@ class PayPages:
         Forwarding cannot be a redirect, because the CSP (`form-action`) lets a form lead only to this
         site."""
         if record is None or record.value.stage not in (Stage.WAITING, Stage.OPEN):
-            unopened = record is None or record.value.problem
-            return self._pages.redirect(request, return_path, "&done=unopened" if unopened else "")
+            failed_to_open = record is None or record.value.problem
+            return self._pages.redirect(request, return_path, "&done=unopened" if failed_to_open else "")
         wait_s, placeholders = self._payments.wait_s(record), Placeholders({})
         return self._pages.page(
             request,
@@ -150,13 +151,14 @@ class PayPages:
         )
 
 
-def _result(payment: PaymentRecord, asked_ms: int) -> str:
-    """Return "paid", "unpaid", or "pending" if the payment is open and its status has not been fetched
-    since `asked_ms`.
+def _result(payment: PaymentRecord, returned_ms: int) -> str:
+    """Return "paid", "unpaid" or "pending".
+
+    An open payment is pending if its status was last fetched (`looked_ms`) before the payer returned.
     """
     if payment.stage is Stage.PAID:
         return "paid"
-    return "pending" if payment.stage is Stage.OPEN and payment.looked_ms < asked_ms else "unpaid"
+    return "pending" if payment.stage is Stage.OPEN and payment.looked_ms < returned_ms else "unpaid"
 
 
 def _redirect_to_shop(url: str, result: str) -> HttpResponse:

@@ -60,15 +60,15 @@ class RefundFormLoader:
         """Return the form for the refund that most urgently needs an account, or None if the visitor would
         get no refund by bank transfer.
         """
-        registrations = [(part.registration, False) for part in transferred if _needs_account(part)]
+        candidates = [(part.registration, False) for part in transferred if _needs_account(part)]
         is_contact = access.seat is None and access.former_holder is None
         own_occurrences = (
             await self._booked_occurrences.cancelled_with(access.registration) if is_contact else []
         )
         if any(map(transfer_lines, own_occurrences)):
-            registrations.insert(0, (access.registration, True))
+            candidates.insert(0, (access.registration, True))
         forms = []
-        for registration, is_own in registrations:
+        for registration, is_own in candidates:
             view = await self._accounts.view(registration, access.order)
             forms.append(
                 RefundForm(
@@ -80,13 +80,15 @@ class RefundFormLoader:
                     view.refunds_others,
                 )
             )
+        # Prefer a form with refundable money, then an editable form, then a form without an account.
         return min(forms, key=lambda form: (not form.is_needed, form.is_fixed, bool(form.iban)), default=None)
 
 
 def _needs_account(part: OrderPart) -> bool:
-    """Return whether the previous holder must enter an account.
+    """Return whether the person who transferred these tickets must enter a refund account.
 
-    If that holder was not recorded, the current holder enters it (`refund_recipient`).
+    If the registration's account does not list that buyer, the current holder enters it instead (see
+    `refund_recipient`).
     """
     account = part.registration.account
     is_recorded = account is not UNSET and any(buyer.order == part.order for buyer in account.buyers)

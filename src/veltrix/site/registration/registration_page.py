@@ -135,14 +135,14 @@ class RegistrationViewLoader:
         """Create the view builder, with its waitlist, seat and payment data loaded."""
         queries, registration = self._queries, access.registration
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
-        ahead = None
+        orders_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
             # The waitlist of a draw is too long to count in the database for every request.
-            ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
+            orders_ahead = await self._waitlists.ahead(registration, access.cached_event.partition)
         elif registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await queries.waiting_ahead(registration)
-        joins_late = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
-        if joins_late and await self._gateway.has_rules(
+            orders_ahead = await queries.waiting_ahead(registration)
+        may_be_prorated = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
+        if may_be_prorated and await self._gateway.has_rules(
             access.cached_event.partition, Fix.ONE_ADMISSION.since
         ):
             # Show the price for the remaining days. Prorating modifies the order, so work on a copy.
@@ -157,7 +157,7 @@ class RegistrationViewLoader:
             language,
             now_ms,
             access.seat,
-            ahead,
+            orders_ahead,
         )
         builder.summed_occurrences = await self._booked_occurrences.cancelled_with(registration)
         builder.holds_pass = await self._booked_occurrences.holds_pass(registration)
@@ -175,24 +175,26 @@ class RegistrationViewLoader:
 
 
 class RegistrationRenderer:
-    """Renders the page, also for the forms of other modules. The template gets the result of each of the
-    `parts` under its name."""
+    """Renders a registration's page and its dialogs. Other modules use it to show their forms' errors.
+
+    `parts` maps template variable names to the loaders of the page's sections.
+    """
 
     def __init__(
         self,
         settings: LiveSettings,
-        mail_reach: DeliverabilityChecker,
+        deliverability: DeliverabilityChecker,
         pages: Pages,
-        viewers: RegistrationViewLoader,
+        view_loader: RegistrationViewLoader,
         transferred: TransferredTickets,
         refund_forms: RefundFormLoader,
         parts: Mapping[str, SectionLoader],
         announcements: HolderAnnouncements,
     ) -> None:
         self._settings = settings
-        self._mail_reach = mail_reach
+        self._mail_reach = deliverability
         self._pages = pages
-        self._viewers = viewers
+        self._viewers = view_loader
         self._transferred = transferred
         self._refund_forms = refund_forms
         self._parts = parts
@@ -222,16 +224,16 @@ class RegistrationRenderer:
         access: RegistrationAccess,
         name: str,
         problem: Problem | None = None,
-        typed: dict[str, str] | None = None,
+        form_values: dict[str, str] | None = None,
     ) -> HttpResponse:
-        """Render the dialog at `/r/{link}/name`, prefilled with the form values `typed`.
+        """Render the dialog at `/r/{link}/name`, prefilled with the form values `form_values`.
 
         Fall back to the registration's page if the dialog is not available.
         """
         values = await self._load_template_values(request, access)
         if name in values["dialogs"]:
             template = f"order_{name.replace('-', '_')}.html"
-            return self._render(request, values | {"typed": typed or {}}, problem, template)
+            return self._render(request, values | {"typed": form_values or {}}, problem, template)
         if problem is None:
             return self._pages.redirect(request, f"/r/{access.link}")
         return await self.page(request, access, problem=problem)
@@ -350,26 +352,26 @@ class RegistrationRenderer:
             view, page, schedules = translated.skeletons.model(
                 access, builder, arrange, inputs, placeholders, fmt.now_ms
             )
-        registration, done = access.registration, lenient_query(request.scope).get("done", "")
-        changes_address = view.may_change and not (registration.has_fixed_address and access.seat is None)
+        registration, action = access.registration, lenient_query(request.scope).get("done", "")
+        may_change_address = view.may_change and not (registration.has_fixed_address and access.seat is None)
         return {
             **parts,
             "page": page,
             "schedules": schedules,
-            "has_missed_slots": done == "register"
+            "has_missed_slots": action == "register"
             and registration.status in SEATED
             and bool(missed_slots(registration)),
             "dialogs": page.dialogs,
-            "done": done,
-            "awaits_mail": done in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
+            "done": action,
+            "awaits_mail": action in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
             "join_url": join_url_for(event, access.registration, access.seat),
             "announcements": await self._announcements.load(access, name, fmt),
             "hides_details": event.spec.invited_only and event.spec.hides_details,
             "it": view,
             "reader_name": view.name,
             "trouble": mail_problem.value,
-            "better": suggest_email_correction(email) if changes_address else None,
-            "changes_address": changes_address,
+            "better": suggest_email_correction(email) if may_change_address else None,
+            "changes_address": may_change_address,
             "single": access.seat,
             "needs_mail_code": view.may_change and not access.seat and needs_mail_code(access.registration),
             "version": access.registration.version,
@@ -501,17 +503,17 @@ class RegistrationPages:
     async def _submit(
         self,
         request: HttpRequest,
-        name: str,
+        action: str,
         values: dict[str, str],
         access: RegistrationAccess,
         command: Command,
     ) -> HttpResponse:
         """Submit a form's command and redirect, or show the page with the problem."""
         try:
-            content = str(parse_ticket_number(values))
+            fingerprint_text = str(parse_ticket_number(values))
             if isinstance(command, ChooseAddOn | AddTicket):
-                content += f" {command.category}"
-            return await self._questions.submit(request, access, name, values, command, content)
+                fingerprint_text += f" {command.category}"
+            return await self._questions.submit(request, access, action, values, command, fingerprint_text)
         except Problem as problem:
             if is_decided(problem):
                 access = await self._registrations.resolve_for_page(request)
@@ -523,26 +525,26 @@ class RegistrationPages:
         """The confirmation message after a redirect, if it is still true."""
         query, text = lenient_query(request.scope), texts(self._pages.language(request), "pages")
         registration: Registration = access.registration
-        done, number, status = query.get("done", ""), query.get("seat", ""), registration.status
+        action, number, status = query.get("done", ""), query.get("seat", ""), registration.status
         ticket = next(
             (candidate for candidate in registration.seats if str(candidate.number) == number), None
         )
-        if done == "cancel" and status is not RegistrationStatus.CANCELLED:
+        if action == "cancel" and status is not RegistrationStatus.CANCELLED:
             if ticket is None or ticket.active or ticket.number == access.seat:  # shown in the heading
                 return ""
             return self._cancellation_message(request, access, ticket)
-        if done == "addons" and (ticket is None or not ticket.active):
+        if action == "addons" and (ticket is None or not ticket.active):
             return ""
-        is_due = done in (*_UNPAID_ACTIONS, "paid") and bool(
+        is_due = action in (*_UNPAID_ACTIONS, "paid") and bool(
             registration.payment and holder_statement([(access.cached_event.event, registration)]).due_minor
         )
-        if (done in _UNPAID_ACTIONS and not is_due) or (done == "paid" and is_due):
+        if (action in _UNPAID_ACTIONS and not is_due) or (action == "paid" and is_due):
             return ""
-        if done in _HIDDEN_IF_EVENT_CANCELLED and access.cached_event.event.status is EventStatus.CANCELLED:
+        if action in _HIDDEN_IF_EVENT_CANCELLED and access.cached_event.event.status is EventStatus.CANCELLED:
             return ""
-        if done == "invoice":
+        if action == "invoice":
             return str(texts(self._pages.language(request), "invoices")["page"]["done"])
-        return text.get(f"done_{done}", "") if _STATUS_AFTER_ACTION.get(done, status) is status else ""
+        return text.get(f"done_{action}", "") if _STATUS_AFTER_ACTION.get(action, status) is status else ""
 
     def _cancellation_message(self, request: HttpRequest, access: RegistrationAccess, ticket: Ticket) -> str:
         """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its

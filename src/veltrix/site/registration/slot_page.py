@@ -86,16 +86,18 @@ def order_schedule(
 
     def line(item: Ticket, state: str = "") -> ScheduleLine:
         slot = find_slot(spec, item.slot)
-        is_open = may_change and item.checked_in_ms is None and not has_begun_slot(spec, [item], fmt.now_ms)
+        is_changeable = (
+            may_change and item.checked_in_ms is None and not has_begun_slot(spec, [item], fmt.now_ms)
+        )
         dialog = f"add={item.addon.ticket}" if item.addon and not item.active else f"seat={item.number}"
         title = slot.title.best(fmt.language) if slot else ticket_kind_label(spec, item.kind, fmt)
         details = (slot_time(spec, slot, fmt), slot_place(slot, fmt.language)) if slot else ()
         if overlaps := overlapping_slots(spec, order, item):
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
-        return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_open else "")
+        return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_changeable else "")
 
-    tickets, missed = [ticket for ticket in view.seats if ticket.active], missed_slots(order)
-    cancelled = closed_slots(spec, order)
+    tickets, missed_items = [ticket for ticket in view.seats if ticket.active], missed_slots(order)
+    cancelled_slots = closed_slots(spec, order)
     ticket_by_entry_slot = {
         by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)
     }
@@ -107,8 +109,8 @@ def order_schedule(
         lines = [
             line(ticket, state)
             for ticket, state in addons
-            if ticket in missed
-            or ticket.slot in cancelled
+            if ticket in missed_items
+            or ticket.slot in cancelled_slots
             or (ticket.active and (ticket.slot or _alternatives(spec, ticket)))
         ]
         may_add = (
@@ -128,9 +130,12 @@ def _addons(
 ) -> list[TicketTypeView]:
     """The add-ons that are sold with this ticket now, even if they are full."""
     code = ticket_code_at(spec, ticket, fmt.now_ms)
-    applied, sold = AppliedCode(code, None) if code else None, (*ON_SALE, TicketTypeAvailability.FULL)
-    views = TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, pools, 0, applied).views()
-    return [addon for addon in views if addon.fits(ticket.category) and addon.offer in sold]
+    applied_code, listed_states = (
+        AppliedCode(code, None) if code else None,
+        (*ON_SALE, TicketTypeAvailability.FULL),
+    )
+    views = TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, pools, applied=applied_code).views()
+    return [addon for addon in views if addon.fits(ticket.category) and addon.offer in listed_states]
 
 
 def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[TicketTypeView]:
@@ -233,23 +238,28 @@ def _tickets_in_same_slot(order: Registration, item: Ticket) -> list[Ticket]:
 
 
 def _slot_groups(
-    view: EventView, order: Registration, ticket: Ticket, swapped: Ticket | None, fmt: Formatter
+    view: EventView, order: Registration, ticket: Ticket, changed_item: Ticket | None, fmt: Formatter
 ) -> list[SlotGroup]:
     """Return the slots on offer, starting with the group of the current slot.
 
-    `swapped` is the ticket or add-on whose slot changes, or None when a slot is added. If it already has a
-    place in its slot, waitlists of full slots are not offered.
+    `changed_item` is the ticket or add-on whose slot changes, or None when a slot is added. If it already has
+    a place in its slot, waitlists of full slots are not offered.
     """
-    spec, has_place = view.event.spec, swapped is not None and swapped.has_place and order.status in SEATED
-    current_slots = [swapped.slot] if swapped and swapped.slot else []
-    if swapped and not current_slots:
+    spec, has_place = (
+        view.event.spec,
+        changed_item is not None and changed_item.has_place and order.status in SEATED,
+    )
+    current_slots = [changed_item.slot] if changed_item and changed_item.slot else []
+    if changed_item and not current_slots:
         return []
     taken = Counter(view.slots_taken) - Counter(current_slots if has_place else ())
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
-    if swapped is ticket:
+    if changed_item is ticket:
         return picker.entry_groups([ticket.category], current_slots)
     other_slots = (
-        find_slot(spec, addon.slot) for addon in active_addons(order, ticket.number) if addon is not swapped
+        find_slot(spec, addon.slot)
+        for addon in active_addons(order, ticket.number)
+        if addon is not changed_item
     )
     groups = picker.addon_groups(
         "", ticket.category, _timed_addons(spec, ticket, fmt), current_slots, list(filter(None, other_slots))
@@ -272,5 +282,5 @@ def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Mov
     if ticket.addon:
         return Move(order.id, ticket.number, slot.row.categories[0], slot=slot.key)
     first, *others = [ticket for ticket in order.tickets() if values.get(f"with.{ticket.number}")] or [ticket]
-    together = tuple(ticket.number for ticket in others) or UNSET
-    return Move(order.id, first.number, first.category, slot=slot.key, together=together)
+    other_numbers = tuple(ticket.number for ticket in others) or UNSET
+    return Move(order.id, first.number, first.category, slot=slot.key, together=other_numbers)

@@ -120,7 +120,11 @@ class TicketTransferPages:
         if not is_strong_key(values.get("key", "")):
             raise Problem("weak_key")
         request_identity = RequestIdentity(
-            _ROUTE, request.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT
+            _ROUTE,
+            request.params["offer"].lower(),
+            values["key"][:256],
+            generated_key=False,
+            actor=Actor.REGISTRANT,
         )
         try:
             access, ticket = await self._offers.resolve_offer(request.params["offer"])
@@ -180,7 +184,7 @@ class TicketTransferPages:
             updated_registration, ticket, split=transferred.passed_on is not UNSET
         )
 
-    async def _accepted_before(self, token: str, request: RequestIdentity) -> str | None:
+    async def _accepted_before(self, token: str, identity: RequestIdentity) -> str | None:
         """The path of the new holder's page, if this same form already accepted the offer and was submitted
         again."""
         offer = self._signer.read_offer(token)
@@ -188,7 +192,7 @@ class TicketTransferPages:
         if offer is None or registration is None:
             return None
         prior_decision = await self._queries.decision(
-            self._submitter.command_id(request, await self._event_cache.find(registration.event))
+            self._submitter.command_id(identity, await self._event_cache.find(registration.event))
         )
         if (
             prior_decision is None

@@ -95,7 +95,11 @@ def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
 
 
 class Basket(Checkout):
-    """A visitor's selection for each of the chosen `dates`. `view` is their `combined_view`."""
+    """The checkout of one ticket selection on several dates.
+
+    `dates` holds a `Checkout` for each chosen date, and `view` is their `combined_view`. `steps` has each
+    ticket's price step key. A course is a series that is sold only as a whole.
+    """
 
     has_several_dates = True
 
@@ -109,11 +113,12 @@ class Basket(Checkout):
         super().__init__(view, page_view, values, applied, fmt, is_new_code=is_new_code)
         self._offers, self.is_course = offers, is_course
         self.dates = [self._checkout_of(offer) for offer in chosen]
-        available = [date.steps for date in self.dates if self._has_tickets(date)]
-        # The form asks the questions and the price of the latest step that a ticket gets on any date.
+        steps_by_date = [date.steps for date in self.dates if self._has_tickets(date)]
+        # For each ticket, the form uses the latest price step (the one with the fewest successors) that
+        # applies on any date.
         self.steps = [
             min(steps, key=lambda key: len(price_steps(self._spec, key)))
-            for steps in zip(self.steps, *available, strict=True)
+            for steps in zip(self.steps, *steps_by_date, strict=True)
         ]
         self.slots.faults += [
             self._prefix_with_date(date, fault)
@@ -141,6 +146,7 @@ class Basket(Checkout):
 
     @property
     def obstacle(self) -> str:
+        """The message that explains why the selection cannot be booked; empty if it can."""
         if not self.dates:
             return str(self._text["several_none"])
         return super().obstacle or " ".join(filter(None, map(self._obstacle_of, self.dates)))
@@ -150,8 +156,8 @@ class Basket(Checkout):
         for key, count in Counter(
             price_steps(self._spec, step, self._code)[-1].key for step in self.steps
         ).items():
-            free = min(free_seats_for(date.view, key), all_free := occupancy_of(date.view).free)
-            if free < count or all_free < len(self.steps):
+            free = min(free_seats_for(date.view, key), total_free := occupancy_of(date.view).free)
+            if free < count or total_free < len(self.steps):
                 return str(
                     self._text["several_room"].format(
                         date=format_start(date.view.event, self._fmt), free=free
@@ -176,11 +182,13 @@ class Basket(Checkout):
 
     @property
     def is_as_shown(self) -> bool:
-        """Whether the submitted form showed the present questions, times, price steps and total."""
+        """Whether the questions, times and price steps that the form showed still apply, and the total has
+        not risen.
+        """
         for date in self.dates:
-            terms, *steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_MARK)
+            shown_terms, *shown_steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_MARK)
             # "1" only selects the date, and records no terms to compare.
-            if terms not in ("1", _terms(date.view.event.spec)) or steps not in ([], date.steps):
+            if shown_terms not in ("1", _terms(date.view.event.spec)) or shown_steps not in ([], date.steps):
                 return False
         if self.is_course and len(chosen_events(self.values)) != len(self.dates):
             return False
@@ -254,17 +262,17 @@ class Basket(Checkout):
             price = course_price(ticket_type, [(date.view, date.applied) for date in self.dates], self._fmt)
             price += " " + self._text["several_price"].format(count=len(self.dates))
             row = row._replace(category=ticket_type._replace(price=price, before=""), later_price="")
-        return row._replace(note="") if row.most else row
+        return row._replace(note="") if row.most else row  # `most` is the maximum quantity
 
     @property
     def offered_rows(self) -> list[DateRow]:
         """All dates, each with the ticket prices that differ from those in the form."""
-        usual, rows = {ticket.key: ticket.price for ticket in self.page.on_sale}, []
+        form_prices, rows = {ticket.key: ticket.price for ticket in self.page.on_sale}, []
         for view, page, _, is_chosen in self._offers:
             prices = [
-                f"{ticket.title} {ticket.price}" if len(usual) > 1 else ticket.price
+                f"{ticket.title} {ticket.price}" if len(form_prices) > 1 else ticket.price
                 for ticket in page.on_sale
-                if ticket.price != usual.get(ticket.key)
+                if ticket.price != form_prices.get(ticket.key)
             ]
             closed = "" if self.page.closed else page.closed or page.opens
             rows.append(self._date_row(view, page, [closed] if closed else prices, is_chosen))
@@ -273,16 +281,18 @@ class Basket(Checkout):
     @property
     def chosen_rows(self) -> list[DateRow]:
         """The rows of the chosen dates, with notes on unusual totals and unavailable add-ons."""
-        (usual_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
+        (common_total_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
         for date in self.dates:
             waiting = (line.title for line in date.lines if line.waits)
             missing = self._fmt.comma.join(dict.fromkeys((*waiting, *self._missing_on(date).values())))
             notes = (
-                "" if date.total_minor == usual_minor else self._fmt.price(date.total_minor, self.currency),
+                ""
+                if date.total_minor == common_total_minor
+                else self._fmt.price(date.total_minor, self.currency),
                 missing and self._text["several_without"].format(names=missing),
                 "" if self.page.returning else date.page.returning,
             )
-            row, spec = self._date_row(date.view, date.page, notes, True), date.view.event.spec
+            row, spec = self._date_row(date.view, date.page, notes, is_chosen=True), date.view.event.spec
             if entry := find_slot(spec, next(iter(date.slots.fields.values()), None)):
                 row = row._replace(when=self._fmt.when(entry.starts_ms, spec.time_zone))
             rows.append(row)

@@ -138,7 +138,7 @@ class BookingPages:
         key = values.get("key", "")
         if not is_strong_key(key):
             raise Problem("weak_key")
-        identity = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        identity = RequestIdentity(ROUTE, PUBLIC, key[:256], generated_key=False, actor=Actor.REGISTRANT)
         # A repeated form is not checked again: its own booking may have taken the last seat.
         is_repeated = await self._operations.has_booking(request.params["organizer"], identity)
         if not is_repeated and (feedback := await self._validate_form(request, values)):
@@ -150,7 +150,7 @@ class BookingPages:
             if problem.code in ("dates_refused", "key_reused", *UNPAID_REFUSALS):
                 values["key"] = next_idempotency_key(key)  # another attempt may succeed
             if problem.code == "key_reused":
-                values["again"] = "yes"  # this notice already asks for confirmation
+                values["again"] = "yes"  # skip the duplicate warning: "sent_before" already warns
                 feedback = Feedback(409, "sent_before")
             elif problem.code == "dates_refused" and problem.errors:
                 feedback = await self._explain_refusal(request, values, problem)
@@ -180,10 +180,11 @@ class BookingPages:
         if basket.slots.faults or not basket.is_as_shown:
             return Feedback(409, SLOTS_NOTICE if basket.slots.faults else "several_changed")
         series, now_ms = await self._series_pages.id_in_path(request), self._ports.clock.now_ms()
-        earlier_ms = self._recent_cookie.find(request.headers, series, _email_address(values), now_ms)
-        if earlier_ms is None or values.get("again"):
+        last_booked_ms = self._recent_cookie.find(request.headers, series, _email_address(values), now_ms)
+        if last_booked_ms is None or values.get("again"):
             return None
-        values["registered"] = str(earlier_ms)
+        # This browser recently booked with the same address, so ask for confirmation (field `again`).
+        values["registered"] = str(last_booked_ms)
         return Feedback(409)
 
     async def _submit(
@@ -197,13 +198,13 @@ class BookingPages:
         body = booking_body(
             values, events, self._pages.language(request), self._pages.mail_locale(request, events[0])
         )
-        until_s = self._ports.clock.monotonic_s() + limits.WAIT_DEFAULT_S
+        deadline_s = self._ports.clock.monotonic_s() + limits.WAIT_DEFAULT_S
         while True:
             booking = (await self._operations.create_booking(request, body, identity)).value
             await self._operations.check_same_request(booking, body)
             if booking.stage is not BookingStage.TAKING:
                 return booking
-            if self._ports.clock.monotonic_s() >= until_s:
+            if self._ports.clock.monotonic_s() >= deadline_s:
                 raise Problem("overloaded").retry_after(1)
             await asyncio.sleep(_POLL_INTERVAL_S)
 
@@ -212,9 +213,8 @@ class BookingPages:
     ) -> HttpResponse:
         """Go to the payment or to the order, and remember in the browser that this address has booked."""
         first_registration = await self._ports.queries.registration(booking.dates[0].registration)
-        assert first_registration is not None, "its date was taken"
-        # A new registration has holder version 1.
-        path = f"/r/{self._signer.link(first_registration.id, 1)}"
+        assert first_registration is not None, "a placed booking has a registration for each date"
+        path = f"/r/{self._signer.link(first_registration.id, holder=1)}"
         if awaits_online_payment(first_registration) and not missed_slots(first_registration):
             response = self._pages.redirect(request, f"{path}/checkout", "&form=1")
         else:
@@ -275,8 +275,10 @@ class BookingPages:
                 page = _without_transfer(page, fmt)
             is_chosen = is_course or "all" in values or DATE_PREFIX + page.id in values
             offers.append(DateOffer(view, page, check.applied, is_chosen))
-        relevant = [check for check, offer in zip(checks, offers, strict=True) if offer.is_chosen] or checks
-        code = min(relevant, key=lambda check: check.applied is None)._replace(is_new=checks[0].is_new)
+        chosen_checks = [
+            check for check, offer in zip(checks, offers, strict=True) if offer.is_chosen
+        ] or checks
+        code = min(chosen_checks, key=lambda check: check.applied is None)._replace(is_new=checks[0].is_new)
         view = combined_view(offers, fmt.now_ms)
         _apply_ticket_choice(values, view.event.spec)
         copy_first_ticket(values, values.get(RERENDER_FIELD, ""), view.event.spec.categories)
@@ -318,31 +320,39 @@ class BookingPages:
 
 
 def _with_course_terms(
-    page: EventPageView, spec: EventSpec, first: EventSpec, fmt: Formatter
+    page: EventPageView, spec: EventSpec, first_spec: EventSpec, fmt: Formatter
 ) -> EventPageView:
     """Return the page view with the refund and bank transfer deadlines of a course, which count from its
     first date.
     """
-    ways = page.ways_to_pay
-    if first.payment and first.payment.transfer:
-        day = fmt.day(first.payment.transfer.due_ms(fmt.now_ms, first.starts_ms()), first.time_zone)
+    methods = page.ways_to_pay
+    if first_spec.payment and first_spec.payment.transfer:
+        day = fmt.day(
+            first_spec.payment.transfer.due_ms(fmt.now_ms, first_spec.starts_ms()), first_spec.time_zone
+        )
         hint = texts(fmt.language, "pages")["several_transfer"].format(day=day)
-        ways = [
-            way._replace(hint=hint, only=hint) if way.value == PaymentMethod.TRANSFER else way for way in ways
+        methods = [
+            way._replace(hint=hint, only=hint) if way.value == PaymentMethod.TRANSFER else way
+            for way in methods
         ]
-    returning = cancellation_policy_text(spec, fmt.language, fmt.now_ms, Course.beginning_with(first))
-    return page._replace(ways_to_pay=ways, returning=returning)
+    cancellation_terms = cancellation_policy_text(
+        spec, fmt.language, fmt.now_ms, Course.beginning_with(first_spec)
+    )
+    return page._replace(ways_to_pay=methods, returning=cancellation_terms)
 
 
 def _without_transfer(page: EventPageView, fmt: Formatter) -> EventPageView:
-    ways = [way for way in page.ways_to_pay if way.value != PaymentMethod.TRANSFER]
-    if ways or not page.ways_to_pay:
-        return page._replace(ways_to_pay=ways)
+    methods = [way for way in page.ways_to_pay if way.value != PaymentMethod.TRANSFER]
+    if methods or not page.ways_to_pay:
+        return page._replace(ways_to_pay=methods)
     return page._replace(closed=texts(fmt.language, "pages")["several_separate"])
 
 
 def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> None:
-    """Create the fields of each ticket. Links and forms of earlier releases name a `ticket`."""
+    """Expand the chosen quantities into form fields for each ticket.
+
+    For backward compatibility, a field `ticket` with a ticket type key is first converted to a quantity.
+    """
     if ticket := values.pop("ticket", ""):
         values[QUANTITY_PREFIX + ticket] = str(
             requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)

@@ -54,10 +54,7 @@ class CancelledOccurrencesView(NamedTuple):
 
 
 class ActiveOccurrencesView(NamedTuple):
-    """The number of active occurrences and tickets of a booking.
-
-    `paid` holds the phrases of the payment summary.
-    """
+    """The number of active occurrences and tickets of a booking, and the phrases of its payment summary."""
 
     date_count: int
     ticket_count: int
@@ -76,9 +73,9 @@ class BookingSectionView(NamedTuple):
     returns: list[str]
     """The start times of the occurrences that can be cancelled together."""
     back: str
-    """The refund for cancelling the occurrences in `returns`."""
+    """The refund for cancelling all `cancellable_dates`."""
     kept: str
-    """The fee for cancelling the occurrences in `returns`."""
+    """The fee for cancelling all `cancellable_dates`."""
     whole: bool
     """Whether the booking can be cancelled only as a whole."""
     terms: str
@@ -173,18 +170,18 @@ class BookingPart:
             terms = occurrence_refund_terms(current_spec, first_spec, now_ms, language)
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
         payer = registration if current.is_active or not active else active[0].registration
-        online = await self._pay_button(payer, order, language)
-        moved = may_return_moved(current.event.spec, registration, now_ms)  # it can be cancelled alone
+        pay_label = await self._pay_button(payer, order, language)
+        may_cancel_alone = may_return_moved(current.event.spec, registration, now_ms)  # after rescheduling
         others_stay = all(other.is_active for other in others)
         return BookingSectionView(
             other_links,
             total,
             due,
-            online,
+            pay_label,
             cancellable_times,
             refund,
             fee,
-            is_course and not moved,
+            is_course and not may_cancel_alone,
             terms,
             _bank_transfer(order, self._fmt(language)),
             others_stay,

@@ -98,6 +98,8 @@ class PassLinkView(NamedTuple):
 class PassSectionView:
     """The pass section of a registration's page.
 
+    - `left`, `visits`: the remaining and the total number of visits.
+    - `until`: the last day on which the pass is valid.
     - `begins`: the first day that can be booked.
     - `withdraw`: the last day of the withdrawal period; empty once it is over.
     - `paid`: nothing is due, so visits can be booked.
@@ -190,23 +192,23 @@ class PassPart:
             valid_until_ms(spec, visit_pass),
         )
         confirmed = visit_pass.status is RegistrationStatus.CONFIRMED
-        left = visits_left(spec, visit_pass) if confirmed else 0
+        remaining = visits_left(spec, visit_pass) if confirmed else 0
         visits = await self._used_visits(event.organizer, visit_pass)
-        booked = [visit for visit in visits if visit.value.starts_ms > now_ms]
-        taken = {visit.value.date for visit in booked}
-        paid = visit_pass.payment_state() is not PaymentState.DUE
-        bookable = left and paid and now_ms < until_ms and not visit_pass.is_test_mode
-        ticket = pass_terms_of(spec, visit_pass)[0].ticket
+        upcoming = [visit for visit in visits if visit.value.starts_ms > now_ms]
+        booked = {visit.value.date for visit in upcoming}
+        is_paid = visit_pass.payment_state() is not PaymentState.DUE
+        bookable = remaining and is_paid and now_ms < until_ms and not visit_pass.is_test_mode
+        type_key = pass_terms_of(spec, visit_pass)[0].ticket
         series = spec.series and await self._store.get_cached(event.organizer, spec.series.id)
         after = lenient_query(request.scope).get("after", "")
         offers: list[EventView] = []
         if bookable and series:
-            offers = await self._bookable_occurrences(series, ticket, begins_ms, until_ms, taken, after)
+            offers = await self._bookable_occurrences(series, type_key, begins_ms, until_ms, booked, after)
         shown_offers = offers[:_OFFERED_MAX]
-        name = series.ticket_name(ticket) if series else None
+        type_name = series.ticket_name(type_key) if series else None
         zone, fmt = spec.time_zone, self._pages.formatter(request)
         return PassSectionView(
-            left,
+            remaining,
             visits_of(spec, visit_pass),
             fmt.day(until_ms - 1, zone),
             now_ms < until_ms,
@@ -214,22 +216,22 @@ class PassPart:
                 BookableOccurrence(
                     offer.event.id,
                     fmt.when(offer.event.spec.starts_ms(), zone),
-                    free_seats_for(offer, ticket),
+                    free_seats_for(offer, type_key),
                 )
                 for offer in shown_offers
             ],
-            [await self._visit(visit, visit_pass, fmt) for visit in reversed(booked)],
-            [await self._visit(visit, visit_pass, fmt) for visit in visits if visit not in booked],
-            fmt.day(begins_ms, zone) if begins_ms and left else "",
+            [await self._visit(visit, visit_pass, fmt) for visit in reversed(upcoming)],
+            [await self._visit(visit, visit_pass, fmt) for visit in visits if visit not in upcoming],
+            fmt.day(begins_ms, zone) if begins_ms and remaining else "",
             fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
             if may_withdraw(spec, visit_pass, now_ms)
             else "",
-            paid,
-            "" if name is None else name.best(language),
+            is_paid,
+            "" if type_name is None else type_name.best(language),
             shown_offers[-1].event.spec.starts_local if len(offers) > _OFFERED_MAX else "",
             bool(
                 series
-                and any(occurrence.event not in taken for occurrence in active_occurrences(series, now_ms))
+                and any(occurrence.event not in booked for occurrence in active_occurrences(series, now_ms))
             ),
         )
 
@@ -239,12 +241,18 @@ class PassPart:
         return sorted(visits, key=lambda visit: visit.value.starts_ms, reverse=True)
 
     async def _bookable_occurrences(
-        self, series: Series, type_key: str, begins_ms: int, until_ms: int, taken: set[str], after: str
+        self,
+        series: Series,
+        type_key: str,
+        begins_ms: int,
+        until_ms: int,
+        booked_events: set[str],
+        after: str,
     ) -> list[EventView]:
         """Return the next occurrences that a pass for this ticket type can book, starting after the local
         time `after`.
 
-        `taken` holds the ids of the events already booked. At most `_OFFERED_MAX + 1` occurrences are
+        `booked_events` holds the ids of the events already booked. At most `_OFFERED_MAX + 1` occurrences are
         returned; the extra occurrence signals another page.
         """
         now_ms = self._clock.now_ms()
@@ -253,7 +261,9 @@ class PassPart:
             occurrence for occurrence in upcoming_occurrences(series, now_ms) if occurrence.starts > after
         ]
         for occurrence in upcoming[:_SEARCHED_MAX]:
-            view = await self._queries.event(occurrence.event) if occurrence.event not in taken else None
+            view = (
+                await self._queries.event(occurrence.event) if occurrence.event not in booked_events else None
+            )
             if view is None or view.event.status is not EventStatus.OPEN or view.waiting:
                 continue
             spec = view.event.spec
@@ -340,9 +350,9 @@ class PassPages:
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         person = personal_data.person
         defaults = {} if person is None else {"name": person.name, "email": person.email}
-        admitted = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
-        withdrawn = if_withdrawn(event, visit_pass, now_ms, admitted)
-        statement, fmt = holder_statement([(event, withdrawn)]), self._pages.formatter(request)
+        early_check_ins = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
+        withdrawn_pass = if_withdrawn(event, visit_pass, now_ms, early_check_ins)
+        statement, fmt = holder_statement([(event, withdrawn_pass)]), self._pages.formatter(request)
         return self._pages.render_form(
             request,
             "withdraw.html",
@@ -352,7 +362,7 @@ class PassPages:
             link=access.link,
             refund=fmt.money(statement.refundable_minor, statement.currency) if statement.paid_minor else "",
             kept=fmt.money(statement.fee_minor, statement.currency) if statement.fee_minor else "",
-            refunds_others=refunds_previous_holder(event, withdrawn),
+            refunds_others=refunds_previous_holder(event, withdrawn_pass),
             key=(values or {}).get("key") or self._pages.new_idempotency_key(),
         )
 

@@ -58,13 +58,13 @@ class RebookingPart:
         """Return the template data for rebooking, or None if there is nothing to show.
 
         `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
-        again after rebooking. `instead` is the start and link of the replacement if the order was already
+        again after rebooking. `replacement` is the start and link of the replacement if the order was already
         rebooked. `why` explains why rebooking is impossible. `series` is the path of the series page.
         """
         if access.seat is not None or access.cached_event.event.spec.series is None:
             return None
-        if instead := await self._replacement(request, access):
-            return {"dates": [], "instead": instead, "why": ""}
+        if replacement := await self._replacement(request, access):
+            return {"dates": [], "instead": replacement, "why": ""}
         if reason := await self._refusal_reason(request, access):
             return {"dates": [], "instead": None, "why": reason, "series": ""}
         alternatives = await self._rebookings.alternatives(access.registration, access.cached_event.event)
@@ -76,26 +76,26 @@ class RebookingPart:
             if not (is_cancelled and event.spec.is_date):
                 return None
             # Rebooking may be allowed although no date is available yet, as in a course.
-            perhaps_later = await self._rebookings.series_if_allowed(access.registration, event)
-            reason = "" if perhaps_later else texts(language, "pages")["date_not"]
+            allowed_series = await self._rebookings.series_if_allowed(access.registration, event)
+            reason = "" if allowed_series else texts(language, "pages")["date_not"]
             return {"dates": [], "instead": None, "why": reason, "series": series}
         zone, fmt = event.spec.time_zone, self._pages.formatter(request)
-        times, current_slots = (
+        entry_slots, current_slots = (
             entry_times(event.spec, access.registration),
             {ticket.slot for ticket in access.registration.tickets()},
         )
-        when = partial(fmt.day, weekday=True) if current_slots != {UNSET} else fmt.when
+        format_start = partial(fmt.day, weekday=True) if current_slots != {UNSET} else fmt.when
         dates = [
             (
                 occurrence.event.id,
-                when(occurrence.event.spec.starts_ms(), zone, short=True),
+                format_start(occurrence.event.spec.starts_ms(), zone, short=True),
                 occupancy_of(occurrence).free,
             )
             for occurrence in alternatives
         ]
         due_minor = due_again_minor(event, access.registration)
         due = fmt.money(due_minor, access.registration.seats[0].currency) if due_minor else ""
-        from_ms = await self._rebookings.replacements.refunds_from_ms(
+        refunds_from_ms = await self._rebookings.replacements.refunds_from_ms(
             access.registration, access.cached_event.event
         )
         return {
@@ -103,9 +103,9 @@ class RebookingPart:
             "instead": None,
             "why": "",
             "due": due,
-            "times": [(slot.key, slot_label(event.spec, slot, fmt)) for slot in times],
-            "time": next((slot.key for slot in times if slot.key in current_slots), ""),
-            "same_refunds": from_ms is not None,
+            "times": [(slot.key, slot_label(event.spec, slot, fmt)) for slot in entry_slots],
+            "time": next((slot.key for slot in entry_slots if slot.key in current_slots), ""),
+            "same_refunds": refunds_from_ms is not None,
             "series": series,
         }
 
@@ -173,7 +173,7 @@ class RebookingPages:
         registrations: RegistrationOperations,
         registration_pages: RegistrationRenderer,
         rebookings: Rebookings,
-        part: RebookingPart,
+        sections: RebookingPart,
     ) -> None:
         self._signer = signer
         self._submitter = submitter
@@ -182,25 +182,27 @@ class RebookingPages:
         self._registrations = registrations
         self._registration_pages = registration_pages
         self._rebookings = rebookings
-        self._part = part
+        self._part = sections
 
     @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Audience.CONTACT)
     async def claim_refund(self, request: HttpRequest) -> HttpResponse:
         """Refund a cancelled occurrence, as if the organizer had decided to."""
         _, access = await self._pages.read_registration_form(request)
-        registration, done = access.registration, ""
+        registration, query = access.registration, ""
         if await self._part.claim_minor(access):
-            command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
+            command, request_name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
             # Schedule the check that sends online refunds before the command is submitted.
             await self._submitter.announcer.announce(
                 access.cached_event.event.organizer, registration, command
             )
             if (
-                await self._system_commands.submit_named(access.cached_event, command, "money back", name)
+                await self._system_commands.submit_named(
+                    access.cached_event, command, "money back", request_name
+                )
                 is None
             ):
-                done = "&done=pending"
-        return self._pages.redirect(request, f"/r/{access.link}", done)
+                query = "&done=pending"
+        return self._pages.redirect(request, f"/r/{access.link}", query)
 
     @html_page("POST", "/r/{link}/date", "dateForm", Audience.CONTACT, "date_taken")
     async def rebook(self, request: HttpRequest) -> HttpResponse:

@@ -101,7 +101,7 @@ class VisitPages:
         hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": type_key}
         free_addons = [
             addon
-            for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools, 0, None).views()
+            for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools).views()
             if addon.fits(type_key) and addon.offer in ON_SALE and not addon.full_minor
         ]
         picker, seat_map = SlotPicker(view, fmt, may_wait=False), None

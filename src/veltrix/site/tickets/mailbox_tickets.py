@@ -108,8 +108,10 @@ class MailboxTicketsOperations:
     async def _tickets(self, proof: MailboxProof, language: str) -> MailboxTickets:
         organizer, email, _ = proof
         # The (event id, address hash) pairs of the orders whose mails were withheld.
-        variants = await self.withheld.combined(organizer, email)
-        matches = await self.finder.find(organizer, [mailbox_of(email), *stored_email_forms(email)], variants)
+        withheld_recipients = await self.withheld.combined(organizer, email)
+        matches = await self.finder.find(
+            organizer, [mailbox_of(email), *stored_email_forms(email)], withheld_recipients
+        )
         matches.sort(key=lambda match: (match.event.spec.starts_ms(), match.registration.arrival))
         return MailboxTickets(
             [await self._row(match, language) for match in matches],

@@ -43,19 +43,21 @@ class TicketsBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def queue_ticket_resend(
-    clock: Clock, store: AdminActions, cached_event: CachedEvent, requests: Mapping[str, str]
+    clock: Clock, store: AdminActions, cached_event: CachedEvent, keys_by_person: Mapping[str, str]
 ) -> None:
-    """Queue admin actions that resend tickets. `requests` maps each person (a keyed hash) to an idempotency
-    key; repeating a key does nothing."""
+    """Queue admin actions that resend tickets.
+
+    `keys_by_person` maps each address hash to an idempotency key; repeating a key does nothing.
+    """
     event, now_ms = cached_event.event, clock.now_ms()
     notice_filter = NoticeFilter(event=event.id)
     await store.add_actions(
         [
             AdminAction(
                 AdminActionKind.TICKETS, event.organizer, now_ms,
-                wanted=notice_filter, addresses=(person,), request=request,
+                wanted=notice_filter, addresses=(person,), request=key,
             )
-            for person, request in requests.items()
+            for person, key in keys_by_person.items()
         ]
     )  # fmt: skip
 
@@ -174,7 +176,9 @@ class ResendTicketsOperations:
         registrations = {
             registration.id
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person))
-            for registration in await self._queries.registrations(query, -1, limits.TICKETS_AGAIN_MAX)
+            for registration in await self._queries.registrations(
+                query, after=-1, limit=limits.TICKETS_AGAIN_MAX
+            )
         }
         mail_count, request_id = len(registrations), f"{person} {period}"
         if not mail_count or await self._mail_limit.admit(Allowance.LINKS, email, request_id, mail_count):

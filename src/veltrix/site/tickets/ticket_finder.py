@@ -84,7 +84,7 @@ class TicketFinder:
     ) -> list[TicketMatch]:
         """Return the registrations of the canonical addresses `emails`.
 
-        `others` lists further (event id, address hash) pairs to look up.
+        `extra_hashes` lists further (event id, address hash) pairs to look up.
         """
         async with self._lock:
             await self._refresh_current_events()
@@ -132,8 +132,10 @@ class TicketFinder:
         after a ticket transfer.
         """
         registration_ids = []
-        for decision, numbered in await self._queries.history(event, person, -1, limits.PAGE_MAX_ROWS):
-            fact = None if numbered is None else numbered.fact
+        for decision, numbered_fact in await self._queries.history(
+            event, person, after=-1, limit=limits.PAGE_MAX_ROWS
+        ):
+            fact = None if numbered_fact is None else numbered_fact.fact
             # A decision's subject is the id of the registration or event that the command concerned.
             if is_id(REGISTRATION, decision.subject):
                 registration_ids.append(decision.subject)
@@ -155,7 +157,9 @@ class TicketFinder:
         invoice.
         """
         parts = await self._transferred.of_order(OrderPart(event, buyer.registration, buyer.order))
-        statement = orders_statement({part.order for part in parts}, [part[:2] for part in parts])
+        statement = orders_statement(
+            {part.order for part in parts}, [(part.event, part.registration) for part in parts]
+        )
         if not parts or not (
             statement.total_minor
             or statement.payments

@@ -57,7 +57,6 @@ class TicketPage:
         if tickets is None:
             return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
         spec, language = tickets.event.spec, pages.language(request)
-        # `tickets.subject` is the access that the link grants, and `tickets.seats` are the valid tickets.
         facts, registration = (
             event_facts(as_scheduled(spec, tickets.schedule), pages.formatter(request)),
             tickets.subject.registration,

@@ -21,8 +21,10 @@ from veltrix.web.requests import HttpRequest
 
 
 class ValidTickets(NamedTuple):
-    """The valid tickets behind a link, with their registration and event in the reader's language. `person`
-    is the contact; None after erasure."""
+    """The valid tickets behind a link, with their registration and event in the reader's language.
+
+    `contact` is None after erasure.
+    """
 
     subject: RegistrationAccess
     """The registration that the link grants access to."""

@@ -29,12 +29,12 @@ class WalletData(PersonalDataStore):
                 await self._wallets.forget_phones(registration.id, devices)
 
     async def _devices(self, presence: Presence) -> list[KeptWalletDevice]:
-        tickets = _wallet_pass_serials(presence)
+        serials = _wallet_pass_serials(presence)
         return [
             KeptWalletDevice(serial.registration, serial.seat, device, push_token)
-            for registration in sorted({ticket.registration for ticket in tickets})
+            for registration in sorted({own_serial.registration for own_serial in serials})
             for serial, phones in (await self._wallets.phones_of(registration)).items()
-            if serial in tickets
+            if serial in serials
             for device, push_token in phones.items()
         ]
 

@@ -60,7 +60,6 @@ class WalletPassSerial(NamedTuple):
 
     registration: str
     seat: int
-    """The ticket number."""
     holder: int
     """The holder version, which rises with each transfer of the ticket."""
 
@@ -352,10 +351,10 @@ class WalletUpdates:
         change: Callable[[WalletPassRecord | None], WalletPassRecord],
         content: WalletPassContent,
     ) -> None:
-        about = {"event": content.event, "about": content.registration}
+        index_keys = {"event": content.event, "about": content.registration}
         times = {"due_ms": self._ports.clock.now_ms() + limits.DAY_MS}
         times["expires_ms"] = await self._expires_ms(content.event)
-        await self._upsert(self.passes, record_id, change, about, **times)
+        await self._upsert(self.passes, record_id, change, index_keys, **times)
 
     async def _upsert(
         self,
@@ -380,10 +379,10 @@ class WalletUpdates:
 
 
 def _content_hash(content: WalletPassContent) -> str:
-    """Hash the content.
+    """Hash the content to detect changes.
 
-    Newer fields count only if set, so that a software upgrade does not notify all phones.
+    The last three fields (`day_ends_at`, `change`, `schedule`) count only if set. This keeps hashes valid
+    that were stored before these fields existed, so an upgrade does not notify all phones.
     """
-    # The newer fields are the last three: `day_ends_at`, `change` and `schedule`.
     fields = (*content[:-3], *filter(None, content[-3:]))
     return hashlib.sha256(msgspec.json.encode(fields)).hexdigest()
