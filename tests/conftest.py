@@ -77,18 +77,18 @@ def restore_logging():
     """Restores the loggers after each test, because commands that run inside one configure them."""
     state = logs._State.level, logs._State.sink
     root = logging.getLogger()
-    before = root.handlers, root.level
+    root_state = root.handlers, root.level
     logger_states = {
         name: (logger.handlers[:], logger.propagate)
         for name, logger in logging.Logger.manager.loggerDict.items()
         if isinstance(logger, logging.Logger)
     }
     yield
-    if state == (logs._State.level, logs._State.sink) and root.handlers is before[0]:
+    if state == (logs._State.level, logs._State.sink) and root.handlers is root_state[0]:
         return
     logs._State.level, logs._State.sink = state
     logging.captureWarnings(False)
-    root.handlers, root.level = before
+    root.handlers, root.level = root_state
     for name, (handlers, propagate) in logger_states.items():
         logger = logging.getLogger(name)
         logger.handlers, logger.propagate = handlers, propagate
@@ -109,11 +109,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         deselected |= set(_redundant_cases([item for item in items if item not in deselected]))
     config.hook.pytest_deselected(items=[*deselected])
     items[:] = [item for item in items if item not in deselected]
-    allowed_s: dict[Path, float] = defaultdict(float)
+    longest_timeout_s: dict[Path, float] = defaultdict(float)
     for item in items:
         for marker in item.iter_markers("timeout"):
-            allowed_s[item.path] = max(allowed_s[item.path], marker.args[0])
-    items.sort(key=lambda item: -allowed_s[item.path])
+            longest_timeout_s[item.path] = max(longest_timeout_s[item.path], marker.args[0])
+    items.sort(key=lambda item: -longest_timeout_s[item.path])
     if PROFILE == "thorough":
         for item in items:
             item.add_marker(pytest.mark.timeout(0))  # thorough searches have no time limit
@@ -134,7 +134,7 @@ def _belongs_to_its_suite(item: pytest.Function) -> bool:
 
 
 def _redundant_cases(items: list[pytest.Item]) -> Iterator[pytest.Item]:
-    """Yield all but the first selected case of each test marked `alike`."""
+    """Yield all but the first selected case of each test marked `alike`, whose cases differ little."""
     seen_tests = set()
     for item in items:
         if item.get_closest_marker("alike") is None:

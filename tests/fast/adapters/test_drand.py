@@ -53,14 +53,14 @@ async def test_latest_round_without_valid_signature_is_ignored():
     """Otherwise a relay could postpone a draw for years."""
     with drand_double() as lying, drand_double(lambda: QUICKNET.genesis_ms + 3_000) as honest:
         lying.fault = Fault.OTHER_ROUND
-        assert await DrandRelays([lying.url, honest.url], PUBLIC_KEY, 60).latest_round() == 2
+        assert await DrandRelays([lying.url, honest.url], PUBLIC_KEY, timeout_s=60).latest_round() == 2
 
 
 async def test_quicknets_key_is_the_default():
     """The test double's own signatures are refused, and a real round that it relays is accepted."""
-    with drand_double() as double:
-        double.recorded = {1000: REAL_ROUNDS[1000]}
-        beacon = DrandRelays([double.url], timeout_s=60)
+    with drand_double() as relay:
+        relay.recorded = {1000: REAL_ROUNDS[1000]}
+        beacon = DrandRelays([relay.url], timeout_s=60)
         assert await beacon.signature(1000) == REAL_ROUNDS[1000]
         with pytest.raises(Unavailable, match="wrong signature"):
             await beacon.signature(1001)
@@ -72,23 +72,23 @@ async def test_the_next_relay_replaces_a_faulty_one(fault):
     with drand_double() as faulty, drand_double() as healthy:
         faulty.fault = fault
         with pytest.raises(Unavailable, match=faulty.url):
-            await DrandRelays([faulty.url], PUBLIC_KEY, 60).signature(5)
-        assert await DrandRelays([faulty.url, healthy.url], PUBLIC_KEY, 60).signature(5) == sign(5)
+            await DrandRelays([faulty.url], PUBLIC_KEY, timeout_s=60).signature(5)
+        assert await DrandRelays([faulty.url, healthy.url], PUBLIC_KEY, timeout_s=60).signature(5) == sign(5)
         assert faulty.requested == 2 * healthy.requested == 2 * [f"/{QUICKNET.chain_hash}/public/5"]
 
 
 @pytest.mark.parametrize("fault", HANGING_FAULTS)
 async def test_each_hanging_relay_times_out_separately(fault):
-    with drand_double() as double:
-        double.fault = fault
+    with drand_double() as relay:
+        relay.fault = fault
         with pytest.raises(Unavailable, match=r"Timeout.*; .*Timeout"):
-            await DrandRelays([double.url, double.url], PUBLIC_KEY, 0.2).signature(5)
+            await DrandRelays([relay.url, relay.url], PUBLIC_KEY, timeout_s=0.2).signature(5)
 
 
 async def test_relay_without_the_round_yet_is_skipped():
     with drand_double() as late, drand_double() as punctual:
         late.late_ms = 10**13
-        assert await DrandRelays([late.url, punctual.url], PUBLIC_KEY, 60).signature(5) == sign(5)
+        assert await DrandRelays([late.url, punctual.url], PUBLIC_KEY, timeout_s=60).signature(5) == sign(5)
 
 
 async def test_without_relays_the_error_names_the_setting():
@@ -102,7 +102,7 @@ async def test_signatures_are_verified_off_the_event_loop(monkeypatch):
     monkeypatch.setattr(
         signatures, "is_valid_signature", lambda *_: not threads.append(threading.get_ident())
     )
-    with drand_double() as double:
-        await DrandRelays([double.url], PUBLIC_KEY, 60).signature(5)
+    with drand_double() as relay:
+        await DrandRelays([relay.url], PUBLIC_KEY, timeout_s=60).signature(5)
     assert len(threads) == 1
     assert threads != [threading.get_ident()]

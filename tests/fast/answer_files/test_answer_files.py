@@ -27,12 +27,12 @@ from veltrix.ports.documents import Selection
 PHOTO = b"\xff\xd8\xff" + bytes(range(256)) * 1_500
 
 
-async def download(client, ref, seat):
-    return await client.get(f"/v1/registrations/{ref}/answer-file?question=consent&seat={seat['number']}")
+async def download(client, ref, ticket):
+    return await client.get(f"/v1/registrations/{ref}/answer-file?question=consent&seat={ticket['number']}")
 
 
-async def place_order(platform, event, *seats, **overrides):
-    response = await platform.register(event, family(*seats, **overrides))
+async def place_order(platform, event, *tickets, **overrides):
+    response = await platform.register(event, family(*tickets, **overrides))
     assert response.status_code == 201, response.text
     return response.json()["link"], response.json()["registration"]
 
@@ -45,7 +45,7 @@ async def count_files_after(platform, hours):
     return len(
         {
             part.about
-            for part in await platform.documents.documents(Selection("acme", "answer_file_part"), 999)
+            for part in await platform.documents.documents(Selection("acme", "answer_file_part"), limit=999)
         }
     )
 
@@ -61,15 +61,15 @@ async def test_file_download_requires_access_to_the_answer():
             child(consent=photo),
             child("Ben", "ben@example.org", consent=await upload(platform, event)),
         )
-        own, guest = registration["seats"]
-        response = await download(platform.public, link, own)
+        own_ticket, guest_ticket = registration["seats"]
+        response = await download(platform.public, link, own_ticket)
         assert (response.content, response.headers["content-type"]) == (PHOTO, "application/octet-stream")
         assert response.headers["content-disposition"] == "attachment; filename*=UTF-8''Zo%C3%AB_1.jpg"
-        assert (await download(platform.organizer, registration["id"], guest)).content == PDF
-        assert (await download(platform.public, link, guest)).status_code == 404
-        assert (await download(platform.public, registration["id"], own)).status_code == 401
+        assert (await download(platform.organizer, registration["id"], guest_ticket)).content == PDF
+        assert (await download(platform.public, link, guest_ticket)).status_code == 404
+        assert (await download(platform.public, registration["id"], own_ticket)).status_code == 401
         async with platform.client(await platform.new_key("read", organizer="other")) as other:
-            assert (await download(other, registration["id"], own)).status_code == 404
+            assert (await download(other, registration["id"], own_ticket)).status_code == 404
         listed = (await registrations(platform, event))[0]["seats"][0]["answers"]["consent"]
         for answer in (
             listed,
@@ -90,8 +90,8 @@ async def test_encryption_secret_of_a_file_is_never_shown():
         letter = {"key": "letter", "label": "Letter", "kind": "file"}
         event = await platform.open_event(**CAMP | {"form": {"questions": [*QUESTIONS, letter]}})
         tokens = [await upload(platform, event) for _ in range(3)]
-        seats = child(consent=tokens[0]), child("Ben", "ben@example.org", consent=tokens[1])
-        link, registration = await place_order(platform, event, *seats, answers={"letter": tokens[2]})
+        tickets = child(consent=tokens[0]), child("Ben", "ben@example.org", consent=tokens[1])
+        link, registration = await place_order(platform, event, *tickets, answers={"letter": tokens[2]})
         secrets = re.findall("[0-9a-f]{32}", " ".join(map(stored_answer, tokens)))
         path = f"/v1/registrations/{link}"
         for client, url in (
@@ -130,7 +130,7 @@ async def test_a_missing_file_is_listed_until_it_is_sent():
         )
         assert "is missing" not in await fetch_html(platform, f"/r/{link}")
         assert "Download ä.jpg" in await fetch_html(platform, f"/r/{link}/change")
-        assert await count_files_after(platform, 100) == 2
+        assert await count_files_after(platform, hours=100) == 2
         archive = zipfile.ZipFile(
             io.BytesIO((await platform.organizer.get(f"/v1/events/{event}/answer-archive")).content)
         )
@@ -168,7 +168,7 @@ async def test_form_without_javascript_keeps_input_after_validation_errors():
         redisplayed_values = Outline((await send(values | {"email": "ada"}, "form.pdf", PDF)).text).values
         first = await send(redisplayed_values | {"email": "ada@example.org"}, "", b"")
         assert first.headers["location"] == (await send(values, "form.pdf", PDF)).headers["location"]
-        assert await count_files_after(platform, 1) == 1
+        assert await count_files_after(platform, hours=1) == 1
 
 
 async def test_abandoned_replaced_and_erased_files_are_deleted():
@@ -186,22 +186,22 @@ async def test_abandoned_replaced_and_erased_files_are_deleted():
             "answers": {"consent": await upload(platform, event, PHOTO)},
         }
         assert (await platform.public.patch(f"/v1/registrations/{link}", json={"seats": [change]})).is_success
-        assert await count_files_after(platform, 25) == 2
+        assert await count_files_after(platform, hours=25) == 2
         export = (await platform.public.get(f"/v1/registrations/{link}/export")).json()
         assert [base64.b64decode(file["content"]) for file in export["files"]] == [PHOTO]
-        for name, seat, remaining_count in ("ben", 1, 1), ("ada", 0, 0):
+        for name, ticket_index, remaining_count in ("ben", 1, 1), ("ada", 0, 0):
             erased = await platform.organizer.post(
                 f"/v1/events/{event}/erasures", json={"email": f"{name}@example.org"}
             )
             assert erased.is_success
-            await wait_until_file_deleted(platform, registration, seat)
-            assert await count_files_after(platform, 1) == remaining_count
+            await wait_until_file_deleted(platform, registration, ticket_index)
+            assert await count_files_after(platform, hours=1) == remaining_count
 
 
-async def wait_until_file_deleted(platform, registration, seat):
+async def wait_until_file_deleted(platform, registration, ticket_index):
     async with asyncio.timeout(30):
         while (  # noqa: ASYNC110 - polls
-            await download(platform.organizer, registration["id"], registration["seats"][seat])
+            await download(platform.organizer, registration["id"], registration["seats"][ticket_index])
         ).is_success:
             await asyncio.sleep(POLL_S)
 
@@ -213,7 +213,7 @@ async def test_files_are_deleted_after_retention_period_of_answers():
         advance_clock_to(platform, "2031-05-05T10:00")
         await platform.service.features.answer_deletion.start_due_jobs()
         await wait_until_file_deleted(platform, registration, 0)
-        assert await count_files_after(platform, 25) == 0
+        assert await count_files_after(platform, hours=25) == 0
 
 
 async def test_all_dates_of_a_booking_share_a_file():
@@ -222,12 +222,12 @@ async def test_all_dates_of_a_booking_share_a_file():
         events = [
             date["event"] for date in await dates(platform, await create_weekly_series(platform, event=event))
         ][:2]
-        seats = [child(consent=await upload(platform, event))]
+        tickets = [child(consent=await upload(platform, event))]
         response = await book(
-            platform, booking([]) | {"dates": [{"event": event, "seats": seats} for event in events]}
+            platform, booking([]) | {"dates": [{"event": event, "seats": tickets} for event in events]}
         )
         assert response.is_success, response.text
-        assert await count_files_after(platform, 100) == 1
+        assert await count_files_after(platform, hours=100) == 1
         (registration,) = await registrations(platform, events[1])
         assert (
             await download(platform.organizer, registration["id"], registration["seats"][0])
@@ -249,11 +249,11 @@ async def test_uploads_stay_within_their_quotas(monkeypatch):
 
         assert await upload_error_code(await platform.open_event()) == "no_uploads"
         assert await upload_error_code(event, b"<svg/>") == "invalid_body"
-        seats = [child(consent=await upload(platform, event, PHOTO)) for _ in range(2)]
+        tickets = [child(consent=await upload(platform, event, PHOTO)) for _ in range(2)]
         assert await upload_error_code(event) == "uploads_full"
-        await place_order(platform, event, *seats)
-        assert await count_files_after(platform, 1) == 2
+        await place_order(platform, event, *tickets)
+        assert await count_files_after(platform, hours=1) == 2
         await upload(platform, event, PHOTO)
         assert await upload_error_code(event) == "uploads_full"
-        assert await count_files_after(platform, 25) == 2
+        assert await count_files_after(platform, hours=25) == 2
         await upload(platform, event, PHOTO)

@@ -120,21 +120,21 @@ async def test_core_has_its_own_openapi_file_and_is_listed_first_in_docs():
     """The file is self-contained, and each deprecated operation names a current replacement."""
     async with running_platform(deciding=False) as platform:
         response = await platform.public.get("/openapi-core.json")
-        core, whole = (
+        core, all_operations = (
             {operation["operationId"]: operation for path in paths.values() for operation in path.values()}
             for paths in (response.json()["paths"], platform.service.description["paths"])
         )
-        assert core == {name: whole[name] for name in CORE}
+        assert core == {name: all_operations[name] for name in CORE}
         assert len(core) <= 45
         schemas = response.json()["components"]["schemas"]
         assert set(re.findall(r'"#/components/schemas/(\w+)"', response.text)) == schemas.keys()
         assert re.search(r"Idempotency-Key.*202.*RFC 9457.*\.$", response.json()["info"]["description"])
         listed = re.findall(r'id="(\w+)" class="operation"', (await platform.public.get("/docs")).text)
         assert set(listed[: len(CORE)]) == CORE
-        assert sorted(listed) == sorted(whole)
+        assert sorted(listed) == sorted(all_operations)
         for name, replacement in REPLACEMENTS.items():
-            assert whole[name]["deprecated"] and replacement in whole[name]["description"]
-            assert name not in CORE and "deprecated" not in whole[replacement]
+            assert all_operations[name]["deprecated"] and replacement in all_operations[name]["description"]
+            assert name not in CORE and "deprecated" not in all_operations[replacement]
 
 
 async def test_an_event_that_was_read_is_accepted_as_a_patch_and_as_a_new_event():
@@ -200,15 +200,17 @@ async def test_the_order_of_a_free_ticket_can_be_fetched():
         assert (await platform.organizer.post("/v1/bookings", json=booking(events))).is_success
         for transfer_all in (True, False):
             created = (await platform.register(events[0], person("Di", 1 if transfer_all else 2))).json()
-            seat = None if transfer_all else created["registration"]["seats"][1]["number"]
+            ticket_number = None if transfer_all else created["registration"]["seats"][1]["number"]
             path = f"/v1/registrations/{created['registration']['id']}/transfer"
-            assert (await platform.organizer.post(path, json=scenarios.BO | {"seat": seat})).is_success
-        stranger = platform.client(await platform.new_key("read", organizer="other"))
+            assert (
+                await platform.organizer.post(path, json=scenarios.BO | {"seat": ticket_number})
+            ).is_success
+        other_organizer = platform.client(await platform.new_key("read", organizer="other"))
         for row in (await platform.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]:
             order = (await platform.organizer.get(f"/v1/orders/{row['order']}")).json()
             assert row["id"] in [registration["id"] for registration in order["registrations"]]
             assert order["total_minor"] == 0
-            assert (await stranger.get(f"/v1/orders/{row['order']}")).status_code == 404
+            assert (await other_organizer.get(f"/v1/orders/{row['order']}")).status_code == 404
 
 
 @pytest.mark.parametrize("source", ["transfer", "by_hand", "at_door", "terminal"])

@@ -104,13 +104,13 @@ def api():
 
 def use_existing_ids(case, server: Server) -> None:
     """Give every second request the ids of existing objects, since generated ids only produce 404."""
-    turn = next(_request_counter)
-    if turn % 2:
+    request_number = next(_request_counter)
+    if request_number % 2:
         return
     existing_ids = {
         "event": server.event,
-        "ref": (server.links + server.registrations)[turn // 2 % 16],
-        "token": server.tokens[turn // 2 % 2],
+        "ref": (server.links + server.registrations)[request_number // 2 % 16],
+        "token": server.tokens[request_number // 2 % 2],
         "endpoint": server.endpoint,
         "secret": server.signing,
         "notice": server.notice,
@@ -184,8 +184,8 @@ class FuzzingWalk(Walk):
         if step.operation.name != self.operation:
             return await step.send()
         statuses = [
-            await self._send(step, self._mix_with_valid_request(step, case, turn))
-            for turn, case in enumerate(self.cases)
+            await self._send(step, self._mix_with_valid_request(step, case, request_number))
+            for request_number, case in enumerate(self.cases)
         ]
         if not any(200 <= status < 300 for status in statuses):
             response = await step.send()
@@ -194,17 +194,17 @@ class FuzzingWalk(Walk):
         raise Finished
 
     @staticmethod
-    def _mix_with_valid_request(step, case, turn):
+    def _mix_with_valid_request(step, case, request_number):
         """Give three of four requests existing ids, and two of those also parts of the valid request."""
-        if turn % 4 != 3:
+        if request_number % 4 != 3:
             case.path_parameters = {name: step.params[name] for name in case.path_parameters or {}}
-        if turn % 4 < 2:
+        if request_number % 4 < 2:
             case.query = {
                 name: value for name, value in (case.query or {}).items() if name != "cursor"
             } | step.query
             case.headers.pop("If-Match", None)
             if isinstance(case.body, dict) and isinstance(step.body, dict):
-                case.body = case.body | step.body if turn % 4 else step.body | case.body
+                case.body = case.body | step.body if request_number % 4 else step.body | case.body
         return case
 
     @staticmethod

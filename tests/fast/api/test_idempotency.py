@@ -135,7 +135,7 @@ class RepeatingWalk(Walk):
         }
         existing = [versions, members._members, members._links, settings._endpoints, settings._secrets]
         counts = (
-            len(await platform.ledger.facts(0, 0, 1000)),
+            len(await platform.ledger.facts(partition=0, after_seq=0, limit=1000)),
             len(await platform.access.keys()),
             len(settings._actions),
         )

@@ -208,8 +208,8 @@ async def test_the_dates_of_a_booking_name_their_registrations():
 async def test_the_schema_of_invoice_details_requires_what_the_server_does():
     async with running_platform() as platform:
         schema = platform.service.description["components"]["schemas"]["InvoiceDetails"]
-        for receipts, left_out in product((False, True), SELLER):
-            body = {name: value for name, value in SELLER.items() if name != left_out} | {
+        for receipts, omitted_field in product((False, True), SELLER):
+            body = {name: value for name, value in SELLER.items() if name != omitted_field} | {
                 "receipts": receipts
             }
             response = await platform.organizer.put("/v1/invoice-details", json=body)

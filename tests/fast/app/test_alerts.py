@@ -170,7 +170,7 @@ async def test_held_mails_are_a_problem_until_they_are_released():
     """
     store = MemoryNotices()
     await plan(store, notice(1), notice(2))
-    await store.hold(0, 9)
+    await store.hold(partition=0, upto_seq=9)
     (problem,) = [problem async for problem in check_mail(store, SystemClock())]
     assert problem.problem.startswith("mails are held: 2 ")
     await store.release(send=False)

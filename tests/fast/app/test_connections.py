@@ -1,6 +1,6 @@
 """Connection limits and timeouts of the HTTP server, tested with real sockets.
 
-`ConnectionLimits.most` limits the total number of connections. The server marks a connection over a limit as
+The server marks a connection over a limit as
 "refused" in the ASGI scope, and the app sends the error response.
 """
 
@@ -39,7 +39,7 @@ async def serving(connection_limits, app=None):
 
     writers = []
     metrics = Metrics()
-    with listen_on("http", "127.0.0.1", 0, 100) as listener:
+    with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener:
         port = listener.getsockname()[1]
 
         async def connect(host="127.0.0.1"):
@@ -232,7 +232,7 @@ def test_waiting_connections_are_accepted_together():
     async def count_loop_iterations(count):
         metrics, iterations = Metrics(), 0
         connections = Connections(LONG_TIMEOUTS, metrics)
-        with listen_on("http", "127.0.0.1", 0, 100) as listener, ExitStack() as clients:
+        with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener, ExitStack() as clients:
             async with serve_http(PlainTextResponse(""), [listener], 100, metrics, connections):
                 for _ in range(count):
                     clients.enter_context(socket.create_connection(listener.getsockname()))

@@ -46,7 +46,7 @@ def test_waiting_count_expires_when_no_facts_arrive():
     """The notification process receives the count only with facts, so it never receives a final zero."""
     held = HeldRequestCount()
     assert held.count(0.0) == 0
-    held.update(20, 1.0)
+    held.update(20, now_s=1.0)
     assert [held.count(1.4), held.count(2.0)] == [20, 0]
 
 
@@ -79,9 +79,11 @@ async def create_link_pair(handlers: dict[str, Any]) -> tuple[Link, Link]:
     """Return both ends of a link. The second end serves `handlers`."""
     loop = asyncio.get_running_loop()
     ends = []
-    for handled, end in zip(({}, handlers), socket.socketpair(), strict=True):
+    for end_handlers, end in zip(({}, handlers), socket.socketpair(), strict=True):
         end.setblocking(False)
-        _, link = await loop.create_connection(lambda handled=handled: Link(handled, lambda: None), sock=end)
+        _, link = await loop.create_connection(
+            lambda end_handlers=end_handlers: Link(end_handlers, lambda: None), sock=end
+        )
         ends.append(link)
     return ends[0], ends[1]
 
@@ -176,27 +178,27 @@ def make_replies(facts: list[NumberedFact]) -> list[Reply]:
 
 def test_each_process_gets_every_fact_once():
     """Facts already sent with replies are referenced by number, yet every process decodes the same batch."""
-    outgoing, facts = FactEncoder(), make_facts(1, 2, 3, 4)
+    encoder, facts = FactEncoder(), make_facts(1, 2, 3, 4)
     first, second = FactDecoder(), FactDecoder()
-    assert first.replies(outgoing.replies("a", make_replies(facts[:2]))) == make_replies(facts[:2])
-    assert second.replies(outgoing.replies("b", make_replies(facts[3:]))) == make_replies(facts[3:])
+    assert first.replies(encoder.replies("a", make_replies(facts[:2]))) == make_replies(facts[:2])
+    assert second.replies(encoder.replies("b", make_replies(facts[3:]))) == make_replies(facts[3:])
     batch = Published(0, facts, 20)
-    to_first, to_second, to_third = outgoing.published(batch, ["a", "b", "c"])
+    to_first, to_second, to_third = encoder.published(batch, ["a", "b", "c"])
     assert (
         first.published(to_first) == second.published(to_second) == FactDecoder().published(to_third) == batch
     )
     assert len(to_first) < len(to_second) < len(to_third)
-    republished = outgoing.published(batch, ["a"])  # after an error, facts are published again
+    republished = encoder.published(batch, ["a"])  # after an error, facts are published again
     assert first.published(republished[0]) == batch
     assert not any(first._received.values()), "published facts must be discarded"
 
 
 def test_lost_fact_leaves_visible_gap_and_buffer_is_bounded(monkeypatch: pytest.MonkeyPatch):
-    outgoing, facts = FactEncoder(), make_facts(1, 2, 3)
-    lost = outgoing.replies("a", make_replies(facts[1:2]))
-    assert FactDecoder().published(outgoing.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
+    encoder, facts = FactEncoder(), make_facts(1, 2, 3)
+    lost = encoder.replies("a", make_replies(facts[1:2]))
+    assert FactDecoder().published(encoder.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
     assert lost
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 2)
     for fact in make_facts(*range(10, 20)):
-        outgoing.replies("a", make_replies([fact]))
-    assert len(outgoing._sent) <= 3
+        encoder.replies("a", make_replies([fact]))
+    assert len(encoder._sent) <= 3

@@ -7,6 +7,7 @@ import json
 import random
 import re
 from contextlib import asynccontextmanager
+from typing import NamedTuple
 from unittest.mock import patch
 
 import pytest
@@ -51,7 +52,7 @@ async def echo(scope, receive, send):
 @asynccontextmanager
 async def connected(app=echo):
     """Serve the app, and yield the reader and writer of a connection to it."""
-    with listen_on("http", "127.0.0.1", 0, 100) as listener:
+    with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener:
         port = listener.getsockname()[1]
         connections = Connections(LONG_TIMEOUTS, NullMetrics())
         async with asyncio.timeout(TIMEOUT_S), serve_http(app, [listener], 100, NullMetrics(), connections):
@@ -62,7 +63,13 @@ async def connected(app=echo):
                 writer.transport.abort()
 
 
-async def read_response(reader, *, bodiless=False) -> tuple[int, dict[str, str], str]:
+class Response(NamedTuple):
+    status: int
+    headers: dict[str, str]
+    body: str
+
+
+async def read_response(reader, *, bodiless=False) -> Response:
     """Return the status, headers and body of the next response."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode().splitlines()
     headers = dict(line.lower().split(": ", 1) for line in head[1:] if line)
@@ -78,7 +85,7 @@ async def read_response(reader, *, bodiless=False) -> tuple[int, dict[str, str],
         await reader.readexactly(2)
     else:
         body = await reader.read()
-    return status, headers, body.decode()
+    return Response(status, headers, body.decode())
 
 
 def raw_request(target="/", body=b"", method="POST", version="1.1", extra_headers=b"") -> bytes:
@@ -93,7 +100,9 @@ async def test_bodies_of_any_size_round_trip_on_one_connection(query, size):
         for _ in range(2):
             writer.write(raw_request(f"/caf%C3%A9{query}", b"x" * size))
             status, headers, body = await read_response(reader)
-            assert (status, "date" in headers, "connection" in headers) == (200, True, False)
+            assert status == 200
+            assert "date" in headers
+            assert "connection" not in headers
             assert json.loads(body) == {"method": "POST", "path": "/café", "body": "x" * size}
 
 
@@ -103,7 +112,7 @@ async def test_chunked_body_sent_byte_by_byte_is_reassembled():
         for byte in b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n":
             writer.write(bytes([byte]))
             await asyncio.sleep(0)
-        assert json.loads((await read_response(reader))[2])["body"] == "abcde"
+        assert json.loads((await read_response(reader)).body)["body"] == "abcde"
 
 
 @pytest.mark.parametrize("size", [30_000, 100_000])
@@ -112,7 +121,7 @@ async def test_pipelined_requests_are_answered_in_order(size):
     async with connected() as (reader, writer):
         writer.write(b"".join(raw_request(f"/{number}", b"x" * size) for number in range(20)))
         for number in range(20):
-            assert json.loads((await read_response(reader))[2])["path"] == f"/{number}"
+            assert json.loads((await read_response(reader)).body)["path"] == f"/{number}"
 
 
 async def test_expect_header_gets_100_continue():
@@ -123,7 +132,7 @@ async def test_expect_header_gets_100_continue():
         writer.write(head + b"\r\n\r\n")
         assert await reader.readuntil(b"\r\n\r\n") == b"HTTP/1.1 100 Continue\r\n\r\n"
         writer.write(body)
-        assert json.loads((await read_response(reader))[2])["body"] == "abc"
+        assert json.loads((await read_response(reader)).body)["body"] == "abc"
 
 
 @pytest.mark.parametrize(("method", "status"), [("HEAD", 200), ("GET", 204), ("GET", 304)])
@@ -131,8 +140,9 @@ async def test_head_204_and_304_responses_omit_the_body(method, status):
     async with connected() as (reader, writer):
         writer.write(raw_request(f"/?stream=1&status={status}", method=method) + raw_request("/next"))
         actual_status, headers, _ = await read_response(reader, bodiless=True)
-        assert (actual_status, "transfer-encoding" in headers) == (status, False)
-        assert json.loads((await read_response(reader))[2])["path"] == "/next"
+        assert actual_status == status
+        assert "transfer-encoding" not in headers
+        assert json.loads((await read_response(reader)).body)["path"] == "/next"
 
 
 @pytest.mark.parametrize("query", ["", "?stream=1"], ids=["whole", "in parts"])
@@ -140,7 +150,8 @@ async def test_http_1_0_response_is_not_chunked_and_closes_connection(query):
     async with connected() as (reader, writer):
         writer.write(raw_request(f"/{query}", b"abc", version="1.0"))
         _, headers, body = await read_response(reader)
-        assert (headers["connection"], "transfer-encoding" in headers) == ("close", False)
+        assert headers["connection"] == "close"
+        assert "transfer-encoding" not in headers
         assert json.loads(body)["body"] == "abc"
         assert await reader.read() == b""
 
@@ -157,7 +168,7 @@ async def test_http2_upgrade_offer_is_ignored():
     async with connected() as (reader, writer):
         offer = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMA\r\n"
         writer.write(raw_request("/first", b"abc", extra_headers=offer) + raw_request("/second"))
-        responses = [json.loads((await read_response(reader))[2]) for _ in range(2)]
+        responses = [json.loads((await read_response(reader)).body) for _ in range(2)]
         assert [response["path"] for response in responses] == ["/first", "/second"]
         assert responses[0]["body"] == "abc"
 
@@ -174,11 +185,11 @@ async def test_http2_upgrade_offer_is_ignored():
 async def test_malformed_request_is_refused_after_earlier_ones_are_answered(garbage):
     async with connected() as (reader, writer):
         writer.write(garbage)
-        assert (await read_response(reader))[0] == 400
+        assert (await read_response(reader)).status == 400
         assert await reader.read() == b""
     async with connected() as (reader, writer):
         writer.write(raw_request("/before") + b"no request\r\n\r\n")
-        assert json.loads((await read_response(reader))[2])["path"] == "/before"
+        assert json.loads((await read_response(reader)).body)["path"] == "/before"
         assert await reader.read() == b""
 
 
@@ -194,7 +205,8 @@ async def test_early_response_reaches_client_that_is_still_sending():
     async with connected(refusing_app) as (reader, writer):
         writer.write(raw_request(body=b"x" * 20_000_000))
         await writer.drain()
-        assert (await read_response(reader))[::2] == (413, "big")
+        status, _, body = await read_response(reader)
+        assert (status, body) == (413, "big")
         assert await reader.read() == b"", "the connection must close"
 
 
@@ -202,8 +214,8 @@ async def test_trailers_of_chunked_body_are_ignored():
     async with connected() as (reader, writer):
         head = b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
         writer.write(head + b"2\r\nhi\r\n0\r\nX-Sum: 1\r\n\r\n" + raw_request("/next"))
-        assert json.loads((await read_response(reader))[2])["body"] == "hi"
-        assert json.loads((await read_response(reader))[2])["path"] == "/next"
+        assert json.loads((await read_response(reader)).body)["body"] == "hi"
+        assert json.loads((await read_response(reader)).body)["path"] == "/next"
 
 
 @pytest.mark.parametrize(("hosts", "version", "status"), [(0, "1.1", 400), (2, "1.1", 400), (0, "1.0", 200)])
@@ -212,14 +224,15 @@ async def test_http_1_1_requires_exactly_one_host_header(hosts, version, status)
     async with connected() as (reader, writer):
         writer.write(f"GET / HTTP/{version}\r\n".encode() + hosts * b"Host: x\r\n" + b"\r\n")
         response = await read_response(reader)
-        assert (response[0], "date" in response[1]) == (status, True)
+        assert response.status == status
+        assert "date" in response.headers
 
 
 async def test_half_closed_connection_still_gets_responses():
     async with connected() as (reader, writer):
         writer.write(raw_request("/1", b"abc") + raw_request("/2"))
         writer.write_eof()
-        assert [json.loads((await read_response(reader))[2])["path"] for _ in range(2)] == ["/1", "/2"]
+        assert [json.loads((await read_response(reader)).body)["path"] for _ in range(2)] == ["/1", "/2"]
         assert await reader.read() == b""
 
 
@@ -227,7 +240,7 @@ async def test_encoded_slash_is_not_decoded():
     """A proxy that blocks `/metrics` does not recognize `%2fmetrics`."""
     async with connected() as (reader, writer):
         writer.write(raw_request("/tickets%2fmetrics%20a/b"))
-        assert json.loads((await read_response(reader))[2])["path"] == "/tickets%2Fmetrics a/b"
+        assert json.loads((await read_response(reader)).body)["path"] == "/tickets%2Fmetrics a/b"
 
 
 async def failing_app(scope, receive, send):
@@ -241,7 +254,7 @@ async def failing_app(scope, receive, send):
 async def test_app_error_gives_500_or_truncated_response():
     async with connected(failing_app) as (reader, writer):
         writer.write(raw_request("/early"))
-        assert (await read_response(reader))[0] == 500
+        assert (await read_response(reader)).status == 500
     async with connected(failing_app) as (reader, writer):
         writer.write(raw_request("/late"))
         assert (await reader.read()).endswith(b"\r\n\r\n5\r\nbegin\r\n")
@@ -266,7 +279,7 @@ async def test_shutdown_completes_running_request_with_connection_close():
         _, headers, body = await read_response(reader)
         return headers["connection"], json.loads(body)["path"]
 
-    with listen_on("http", "127.0.0.1", 0, 100) as listener:
+    with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener:
         port = listener.getsockname()[1]
         connections = Connections(LONG_TIMEOUTS, NullMetrics())
         async with asyncio.timeout(TIMEOUT_S):
@@ -333,5 +346,5 @@ async def test_cached_service_worker_is_still_rate_limited():
         statuses = []
         for _ in range(7):
             writer.write(raw_request("/r/worker.js", method="GET"))
-            statuses.append((await read_response(reader))[0])
+            statuses.append((await read_response(reader)).status)
     assert statuses == [200] * 5 + [429] * 2

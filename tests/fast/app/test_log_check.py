@@ -1,7 +1,7 @@
 """Tests of `LogCheck`, which stops accepting commands while the command log does not match the ledger (the
 database of processed commands).
 
-`halted` maps each stopped partition of the log to the reason. `shortage` is set when too few Kafka brokers
+`halted` maps each stopped partition of the log to the reason. `outage_reason` is set when too few brokers
 are running.
 """
 

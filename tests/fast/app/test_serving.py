@@ -21,7 +21,7 @@ TIMEOUT_S = 30
     [("127.0.0.1", "choose another port"), ("203.0.113.1", "choose an address of this machine")],
 )
 def test_bind_failure_suggests_another_port_or_address(host: str, remedy: str):
-    with listen_on("http", "127.0.0.1", 0, 1) as taken, pytest.raises(Unavailable, match=remedy):
+    with listen_on("http", "127.0.0.1", port=0, backlog=1) as taken, pytest.raises(Unavailable, match=remedy):
         listen_on("http", host, taken.getsockname()[1], 1)
 
 
@@ -52,7 +52,7 @@ async def test_other_origin_gets_no_cors_header():
 def test_processes_get_equally_many_connections():
     """Connections are spread over the open sockets that share the port, and no other listener can take it."""
     with ExitStack() as stack:
-        listener = stack.enter_context(listen_on("http", "127.0.0.1", 0, 1_000))
+        listener = stack.enter_context(listen_on("http", "127.0.0.1", port=0, backlog=1_000))
         sockets = [listener]
         for _ in range(3):
             sibling = reuse_port_socket(listener)

@@ -88,16 +88,19 @@ def test_entry_is_found_by_id_registration_or_short_code(verify):
             )
     assert f"has place {ENTRIES[0].place} of 5" in verify("--entry", ENTRIES[0].short).stdout
     missing = verify("--entry", "ZZZZ-ZZZZ")
-    assert (missing.returncode, "not on the list" in missing.stdout) == (1, True)
+    assert missing.returncode == 1
+    assert "not on the list" in missing.stdout
     assert verify("--entry", "Ada").returncode == 2
 
 
 def test_a_real_signature_of_another_round_fails(verify):
     """Otherwise the operator could choose a beacon round that gives the desired winners."""
     result = verify(proof=PROOF | {"signature": REAL_ROUNDS[123]})
-    assert (result.returncode, "did not sign round 1000" in result.stdout) == (1, True)
+    assert result.returncode == 1
+    assert "did not sign round 1000" in result.stdout
     result = verify(proof=PROOF | {"signature": REAL_ROUNDS[123], "round": 123})
-    assert (result.returncode, "round 1000 had to decide" in result.stdout) == (1, True)
+    assert result.returncode == 1
+    assert "round 1000 had to decide" in result.stdout
 
 
 def test_proof_signed_by_test_beacon_fails_unless_its_key_is_given(verify):
@@ -106,7 +109,8 @@ def test_proof_signed_by_test_beacon_fails_unless_its_key_is_given(verify):
     assert verify(proof=proof).returncode == 1
     assert verify(proof=proof | {"public_key": PROOF["public_key"]}).returncode == 1
     result = verify("--test-beacon-key", PUBLIC_KEY, proof=proof)
-    assert (result.returncode, "WEAKER  the beacon was not drand" in result.stdout) == (0, True)
+    assert result.returncode == 0
+    assert "WEAKER  the beacon was not drand" in result.stdout
 
 
 def test_before_the_draw_only_the_list_is_checked(verify):
@@ -128,7 +132,8 @@ def test_before_the_draw_only_the_list_is_checked(verify):
 )
 def test_reencoded_or_compressed_files_pass_with_a_note(verify, encode):
     result = verify(proof=encode(PROOF_TEXT), entries=(file := encode(LIST_TEXT)))
-    assert (result.returncode, sha256(file).hexdigest() in result.stdout) == (0, True)
+    assert result.returncode == 0
+    assert sha256(file).hexdigest() in result.stdout
     assert "NOTE" in result.stdout and "NOTE" not in verify().stdout
 
 
@@ -161,4 +166,5 @@ def test_unusable_files_are_explained(verify, name):
 
 def test_a_missing_file_is_named(run_in_process):
     result = run_in_process("draw", "verify", "nothing.json", "list")
-    assert (result.returncode, "nothing.json cannot be read" in result.stderr) == (2, True)
+    assert result.returncode == 2
+    assert "nothing.json cannot be read" in result.stderr

@@ -45,7 +45,7 @@ def read_admin_actions(tmp_path):
 
     async def read():
         store = SqlNotificationSettings(await OutreachFile.open(tmp_path / "data" / "outreach.db"))
-        stored = await store.actions(0, 100)
+        stored = await store.actions(after_seq=0, limit=100)
         await store.close()
         return stored
 
@@ -61,9 +61,11 @@ def stored_notices(tmp_path):
     async def write():
         (tmp_path / "data").mkdir()
         store = await SqliteNotices.open(tmp_path / "data" / "notices.db")
-        await store.record(0, 0, 3, Planned([make_notice(seq) for seq in (1, 2, 3)]))
+        await store.record(
+            partition=0, after_seq=0, upto_seq=3, planned=Planned([make_notice(seq) for seq in (1, 2, 3)])
+        )
         statuses = {1: NoticeStatus.ACCEPTED, 2: NoticeStatus.DEAD, 3: NoticeStatus.UNKNOWN}
-        claimed = await store.claim(make_notice(9).created_ms, 10, 60_000)
+        claimed = await store.claim(make_notice(9).created_ms, limit=10, lease_ms=60_000)
         await store.finish(
             [
                 Result(
@@ -234,7 +236,8 @@ def test_replay_and_release_queue_actions_for_the_organizer(run_in_process, stor
         == 0
     )
     dropped = run_in_process("notice", "release", "--drop", make_notice(3).id, *DATA_OPTION)
-    assert (dropped.returncode, "drop them" in dropped.stdout) == (0, True)
+    assert dropped.returncode == 0
+    assert "drop them" in dropped.stdout
     queued = read_admin_actions(tmp_path)
     assert [action.kind for action in queued] == [
         AdminActionKind.REPLAY,

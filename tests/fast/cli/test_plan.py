@@ -81,7 +81,9 @@ def test_draw_is_suggested_only_when_seats_are_scarce(run_in_process, measuremen
 @pytest.mark.parametrize("option", ["--over", "--typing", "--bandwidth"])
 def test_nan_is_refused_with_option_name(run_in_process, measurements, option):
     result = run_in_process(*PLAN_COMMAND, option, "nan")
-    assert (result.returncode, option in result.stderr, "not a number" in result.stderr) == (2, True, True)
+    assert result.returncode == 2
+    assert option in result.stderr
+    assert "not a number" in result.stderr
 
 
 def test_overloaded_setup_exits_with_1_and_suggests_more_memory(run_in_process, measurements):
@@ -175,18 +177,20 @@ def test_measurement_is_reused_until_version_or_machine_changes_or_forced(
     assert measurements == [COSTS]
     if changed != "--calibrate":
         monkeypatch.setattr(answer, changed, "99" if changed == "__version__" else lambda: "another")
-    run_in_process(*PLAN_COMMAND, *[changed] * (changed == "--calibrate"))
+    run_in_process(*PLAN_COMMAND, *([changed] if changed == "--calibrate" else []))
     assert measurements == []
 
 
 def test_busy_platform_falls_back_to_old_measurements_or_fails(run_in_process, measurements, monkeypatch):
     measurements[:] = [None, COSTS, None]
     refused = run_in_process(*PLAN_COMMAND)
-    assert (refused.returncode, "the platform is busy" in refused.stderr) == (3, True)
+    assert refused.returncode == 3
+    assert "the platform is busy" in refused.stderr
     run_in_process(*PLAN_COMMAND)
     monkeypatch.setattr(answer, "__version__", "99")
     outdated = run_in_process(*PLAN_COMMAND)
-    assert (outdated.returncode, "measurements of version" in outdated.stderr) == (0, True)
+    assert outdated.returncode == 0
+    assert "measurements of version" in outdated.stderr
 
 
 def test_locally_measured_failover_time_replaces_documented_one(run_in_process, measurements, tmp_path):
@@ -213,4 +217,6 @@ def test_locally_measured_failover_time_replaces_documented_one(run_in_process, 
 )
 def test_wrong_arguments_are_refused_before_measuring(run_in_process, measurements, arguments, message):
     result = run_in_process("plan", *arguments)
-    assert (result.returncode, message in result.stderr, measurements) == (2, True, [COSTS])
+    assert result.returncode == 2
+    assert message in result.stderr
+    assert measurements == [COSTS]

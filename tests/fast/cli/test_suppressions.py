@@ -139,7 +139,7 @@ async def create_data_directory(directory) -> str:
         key_id=key_id,
         created_ms=1,
     )
-    await notices.record(0, 0, 3, Planned(notices=[notice]))
+    await notices.record(partition=0, after_seq=0, upto_seq=3, planned=Planned(notices=[notice]))
     for store in (log, ledger, vault, notices):
         await store.close()
     return identity
@@ -157,7 +157,7 @@ async def test_hard_bounce_on_stdin_suppresses_the_address(tmp_path, run_with_st
     }  # fmt: skip
     signer = Signer(derive(read_master_key(tmp_path / "d" / "master.key"), "links"))
     notification_settings = SqlNotificationSettings(await OutreachFile.open(tmp_path / "d" / "outreach.db"))
-    [suppression] = await notification_settings.suppressions("acme", None, 10)
+    [suppression] = await notification_settings.suppressions("acme", after=None, limit=10)
     await notification_settings.close()
     assert suppression.address == AddressHashes.from_secret(signer.secret).of("acme", "ada@example.org")
     assert suppression.reason == "bounce"

@@ -24,7 +24,7 @@ NO_ENGINES = Tools(Path("/nowhere"), system=False)
 def small_plan() -> Plan:
     """Return a plan with one node of each kind."""
     return with_ports(
-        make_plan(Profile.SMALL, 0, identity="0a1b2c"), lambda count: range(20_000, 20_000 + count)
+        make_plan(Profile.SMALL, hosts=0, identity="0a1b2c"), lambda count: range(20_000, 20_000 + count)
     )
 
 
@@ -35,7 +35,7 @@ def ha_plan() -> Plan:
 
 def test_profiles_have_expected_node_counts():
     assert {kind: len(small_plan().of(kind)) for kind in Kind} == dict.fromkeys(Kind, 1)
-    plan = with_ports(make_plan(Profile.HA, 0), free_ports)
+    plan = with_ports(make_plan(Profile.HA, hosts=0), free_ports)
     assert {kind: len(plan.of(kind)) for kind in ENGINES} == dict.fromkeys(ENGINES, 3)
     assert {kind: len(plan.of(kind)) for kind in SERVICES} == dict.fromkeys(SERVICES, 2)
 
@@ -44,7 +44,7 @@ def test_no_two_processes_of_an_address_have_the_same_port():
     for plan in (
         small_plan(),
         ha_plan(),
-        with_ports(make_plan(Profile.HA, 0), free_ports),
+        with_ports(make_plan(Profile.HA, hosts=0), free_ports),
         make_plan(Profile.HA, 2, "10.77.9"),
     ):
         endpoints = [(node.address, port) for node in plan.nodes for port in node.ports.values()]

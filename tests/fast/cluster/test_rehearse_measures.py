@@ -108,7 +108,7 @@ def test_metrics_sample_has_offsets_fenced_and_owned_counts():
 
 def make_watcher(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
     """Return a watcher with the given (time, offsets) samples for each process name."""
-    plan = make_plan(Profile.SMALL, 0, processing=2)
+    plan = make_plan(Profile.SMALL, hosts=0, processing=2)
     samples = {
         name.replace("_", "-"): [MetricsSample(at_s, offsets, fenced=0, owned=1) for at_s, offsets in rows]
         for name, rows in seen.items()

@@ -71,7 +71,7 @@ async def test_changes_while_a_waitlist_is_read_are_not_lost():
     """Arrivals 1, 3 and 4 are waiting after the first changes, and 0, 1 and 4 after the second."""
     queries = BlockingQueries([make_registration(1), make_registration(2), make_registration(3)])
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
-    tasks = [asyncio.create_task(positions.ahead(make_registration(9), 0)) for _ in range(3)]
+    tasks = [asyncio.create_task(positions.ahead(make_registration(9), partition=0)) for _ in range(3)]
     await queries.started.wait()
     positions.apply(fact_about(make_registration(2, CONFIRMED)))
     positions.apply(fact_about(make_registration(4)))
@@ -80,21 +80,21 @@ async def test_changes_while_a_waitlist_is_read_are_not_lost():
     assert [await task for task in tasks] == [3, 3, 3]
     positions.apply(fact_about(make_registration(0)))
     positions.apply(fact_about(make_registration(3, CONFIRMED)))
-    assert await positions.ahead(make_registration(9), 0) == 3
-    assert await positions.ahead(make_registration(1), 0) == 1
+    assert await positions.ahead(make_registration(9), partition=0) == 3
+    assert await positions.ahead(make_registration(1), partition=0) == 1
 
 
 async def test_cancelled_waitlist_load_falls_back_to_ledger_and_is_retried():
     queries = BlockingQueries([make_registration(1)])
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
-    first = asyncio.create_task(positions.ahead(make_registration(9), 0))
+    first = asyncio.create_task(positions.ahead(make_registration(9), partition=0))
     await queries.started.wait()
-    second = asyncio.create_task(positions.ahead(make_registration(9), 0))
+    second = asyncio.create_task(positions.ahead(make_registration(9), partition=0))
     await asyncio.sleep(0)
     first.cancel()
     assert await second == -1
     queries.release.set()
-    assert await positions.ahead(make_registration(9), 0) == 1
+    assert await positions.ahead(make_registration(9), partition=0) == 1
 
 
 def with_addons(arrival, *addons, status=CONFIRMED):
@@ -122,17 +122,17 @@ async def test_addon_waitlist_is_per_ticket_type_and_ordered_by_request():
     queries = BlockingQueries([first, second, with_addons(3, (8, "rust", 3, "waiting"), status=WAITING)])
     queries.release.set()
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
-    assert await positions.addons_ahead(second, 0) == {5: 1, 6: 0}
+    assert await positions.addons_ahead(second, partition=0) == {5: 1, 6: 0}
     late = with_addons(1, (2, "rust", 1, "waiting"), (3, "dinner", 1, "given"), (9, "dinner", 4, "waiting"))
     positions.apply(fact_about(late))
-    assert await positions.addons_ahead(late, 0) == {2: 0, 9: 1}
+    assert await positions.addons_ahead(late, partition=0) == {2: 0, 9: 1}
     positions.apply(fact_about(with_addons(1, (2, "rust", 1, "given"), (9, "dinner", 4, "waiting"))))
-    assert await positions.addons_ahead(second, 0) == {5: 0, 6: 0}
+    assert await positions.addons_ahead(second, partition=0) == {5: 0, 6: 0}
     positions.apply(
         fact_about(with_addons(2, (5, "rust", 2, "waiting"), status=RegistrationStatus.CANCELLED))
     )
-    assert await positions.addons_ahead(late, 0) == {2: 0, 9: 0}
-    assert await positions.addons_ahead(make_registration(7), 0) == {}
+    assert await positions.addons_ahead(late, partition=0) == {2: 0, 9: 0}
+    assert await positions.addons_ahead(make_registration(7), partition=0) == {}
 
 
 async def test_waitlist_position_is_correct_after_cancellations_and_promotions():

@@ -328,7 +328,7 @@ async def test_sweep_drops_cancelled_waiters_and_wakes_passed_offsets():
 
 
 def test_progress_tracks_undecided_count_and_queue_positions():
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
     for offset in (3, 1, 2, 0):
         progress.record_append(offset, "a" if offset % 2 else "b")
     assert (progress.undecided, progress.queue_position(3), progress.queue_position(9)) == (4, 3, 4)
@@ -341,7 +341,7 @@ def test_progress_tracks_undecided_count_and_queue_positions():
 
 def test_the_wait_is_estimated_from_the_rate():
     """About 900 commands remain, at a rate of 100 per second."""
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
     progress.record_append(999)
     assert progress.estimated_wait_s(999) is None
     progress.update_statistics(0.0)
@@ -356,7 +356,7 @@ def test_a_slow_beginning_does_not_make_the_estimated_wait_too_long():
 
     The next rush reuses the measured rate.
     """
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
     progress.record_append(4_999)
     for half_second, decided in enumerate((0, 20, 40, 60, 300, 550, 800, 1_050)):
         progress.record_decided(decided)
@@ -377,7 +377,7 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, curr
     """After a few seconds, the estimate is within a third of the real wait, whatever the previous rate
     was.
     """
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
 
     def simulate_rush(begins_s, per_s):
         """Process 6,000 commands at `per_s`, and yield (elapsed seconds, estimated wait) four times a
@@ -394,15 +394,15 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, curr
 
     if previous_rate:
         assert [*simulate_rush(0.0, previous_rate)]
-    lasts_s = 6_000 / current_rate
-    for passed_s, wait_s in simulate_rush(1_000.0, current_rate):
-        if 6 <= passed_s < lasts_s - 1:
-            assert wait_s == pytest.approx(lasts_s - passed_s, rel=1 / 3), passed_s
+    duration_s = 6_000 / current_rate
+    for elapsed_s, wait_s in simulate_rush(1_000.0, current_rate):
+        if 6 <= elapsed_s < duration_s - 1:
+            assert wait_s == pytest.approx(duration_s - elapsed_s, rel=1 / 3), elapsed_s
 
 
 def test_no_wait_is_estimated_while_first_rush_is_still_arriving():
     """Earlier single decisions say nothing about the rate under load."""
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
     for second in range(4):
         progress.record_append(second)
         progress.update_statistics(float(second))
@@ -417,7 +417,7 @@ def test_no_wait_is_estimated_while_first_rush_is_still_arriving():
 
 def test_no_wait_is_estimated_while_a_partition_hardly_moves():
     """The measured rate falls for as long as nothing is decided. An estimate of years means nothing."""
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
     progress.record_append(999)
     progress.update_statistics(0.0)
     progress.record_decided(100)
@@ -432,7 +432,7 @@ def test_no_wait_is_estimated_while_a_partition_hardly_moves():
 
 
 def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
-    progress = PartitionProgress(0)
+    progress = PartitionProgress(partition=0)
     progress.update_statistics(0.0)
     progress.update_statistics(limits.STANDSTILL_S)
     assert not progress.stuck

@@ -58,11 +58,13 @@ async def deliver_mails(platform, event):
 
     async def is_done():
         planned = await platform.notices.position(0) == (await platform.ledger.head(0)).next_seq - 1
-        actions = await platform.notification_settings.actions((await platform.notices.progress()).seq, 1)
+        actions = await platform.notification_settings.actions(
+            (await platform.notices.progress()).seq, limit=1
+        )
         return (
             planned
             and not actions
-            and not await platform.notices.search(NoticeFilter(statuses=OPEN), None, 1)
+            and not await platform.notices.search(NoticeFilter(statuses=OPEN), before=None, limit=1)
         )
 
     await notification.start()
@@ -70,14 +72,16 @@ async def deliver_mails(platform, event):
         await eventually(is_done)
     finally:
         await notification.stop()
-    sent = await platform.notices.search(NoticeFilter(statuses=frozenset({NoticeStatus.ACCEPTED})), None, 200)
+    sent = await platform.notices.search(
+        NoticeFilter(statuses=frozenset({NoticeStatus.ACCEPTED})), before=None, limit=200
+    )
     return Counter(delivery.notice.kind for delivery in sent)
 
 
 async def combined_registrations(platform):
     """Return the registrations listed behind the link of the only combined mail."""
-    (proof,) = ticket_link_tokens(platform)
-    return (await platform.public.get(f"/v1/addresses/{proof}/tickets")).json()["registrations"]
+    (token,) = ticket_link_tokens(platform)
+    return (await platform.public.get(f"/v1/addresses/{token}/tickets")).json()["registrations"]
 
 
 async def register_for_link(platform, event, name="Ada", **overrides):
@@ -260,21 +264,21 @@ async def test_ticket_mails_across_events_have_an_overall_limit():
         assert count_outcomes([await platform.register(other) for other in (events * 2)[:remaining]]) == {
             "ok": remaining
         }
-        giver = await register_for_link(platform, event, "Bob")
-        offer = (await post_as_holder(platform, giver, "offers", seat=1)).json()["offer"]
-        other_giver = await register_for_link(platform, event, "Cy")
+        bob_link = await register_for_link(platform, event, "Bob")
+        offer = (await post_as_holder(platform, bob_link, "offers", seat=1)).json()["offer"]
+        cy_link = await register_for_link(platform, event, "Cy")
         before = await deliver_mails(platform, event)
         assert not ticket_link_tokens(platform)
-        beyond = [
+        responses_over_limit = [
             await platform.public.post(
                 f"/v1/offers/{offer}/accept", json={"contact": {"name": "Ada", "email": ADA}}
             ),
             await platform.register(event),
             await book(platform, booking(events[1:])),
-            await post_as_holder(platform, other_giver, "transfer", contact={"name": "Ada", "email": ADA}),
+            await post_as_holder(platform, cy_link, "transfer", contact={"name": "Ada", "email": ADA}),
             await book_visit(platform, visit_pass, (await dates(platform, series))[1]["event"]),
         ]
-        assert count_outcomes(beyond) == {"ok": 5}
+        assert count_outcomes(responses_over_limit) == {"ok": 5}
         assert await deliver_mails(platform, event) - before == {"handed_over": 2, "letter": 1}
 
 
@@ -322,7 +326,7 @@ async def test_resending_tickets_is_limited_without_changing_response():
             for path in (f"/v1/events/{other}/tickets", f"/v1/events/{event}/tickets", "/v1/tickets"):
                 assert (await platform.public.post(path, json={"email": ADA})).status_code == 204
             await wait_for_ticket_mails(platform)
-        actions = await platform.notification_settings.actions(0, 100)
+        actions = await platform.notification_settings.actions(after_seq=0, limit=100)
         assert sum(action.wanted is None or action.wanted.event != other for action in actions) == MAIL_LIMIT
 
 

@@ -35,8 +35,10 @@ async def append(platform, command):
     envelope = Envelope(
         "cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, stamp_ms=None, fingerprint=""
     )
-    queued = await platform.service.base.submitter.gateway.append_and_wait(envelope, 0, 0, "")
-    [record] = await platform.log.read(0, queued.offset, 1, 0)
+    queued = await platform.service.base.submitter.gateway.append_and_wait(
+        envelope, partition=0, wait_s=0, trace=""
+    )
+    [record] = await platform.log.read(partition=0, offset=queued.offset, max_records=1, wait_s=0)
     return decode_command(record.value).body
 
 

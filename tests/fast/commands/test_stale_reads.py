@@ -68,9 +68,9 @@ async def make_filled_cache(value):
 def test_the_first_concurrent_requests_get_the_current_rules(began_before_adoption):
     """Under a stale rules version, the friend's ticket would lack its own encrypted personal data (`box`)."""
 
-    async def scenario(platform):
-        event = await platform.platform.open_event(pools=[{"key": "main", "capacity": 24}])
-        process = await platform.start_process()
+    async def scenario(simulation):
+        event = await simulation.platform.open_event(pools=[{"key": "main", "capacity": 24}])
+        process = await simulation.start_process()
         if began_before_adoption:
             for progress in process.service.base.submitter.gateway.progress:
                 progress.rules_version = 1
@@ -83,7 +83,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
             await process.post(f"/v1/events/{event}/registrations", json=body, headers=headers)
 
         await asyncio.gather(*map(register, range(12)))
-        registrations = await platform.platform.ledger.registrations(Filter(event), -1, 100)
+        registrations = await simulation.platform.ledger.registrations(Filter(event), after=-1, limit=100)
         assert [registration.seats[1].box not in (None, UNSET) for registration in registrations] == [
             True
         ] * 12

@@ -54,8 +54,10 @@ async def test_payout_equals_its_movements_minus_fees(harness, currency, amount_
         await open_and_pay(harness, id=f"pay_{number:032d}", currency=currency, amount_minor=amount_minor)
         for number in range(5)
     ]
-    order = replace(ORDER, reference=payments[0].reference, currency=currency, payment=f"pay_{0:032d}")
-    await harness.adapter.refund(harness.account, replace(order, amount_minor=1_000))
+    refund_request = replace(
+        ORDER, reference=payments[0].reference, currency=currency, payment=f"pay_{0:032d}"
+    )
+    await harness.adapter.refund(harness.account, replace(refund_request, amount_minor=1_000))
     harness.double.dispute(payments[1].id)
     harness.double.pay_out(currency)
     (payout,) = await fetch_all(harness.adapter.payouts, harness.account)
@@ -75,8 +77,8 @@ async def test_payout_equals_its_movements_minus_fees(harness, currency, amount_
 
 async def test_payments_are_listed_with_refunded_amounts(harness):
     payments = [await open_and_pay(harness, id=f"pay_{number:032d}") for number in range(5)]
-    order = replace(ORDER, reference=payments[0].reference, payment=f"pay_{0:032d}")
-    await harness.adapter.refund(harness.account, replace(order, amount_minor=1_000))
+    refund_request = replace(ORDER, reference=payments[0].reference, payment=f"pay_{0:032d}")
+    await harness.adapter.refund(harness.account, replace(refund_request, amount_minor=1_000))
     by_id = {
         item.payment: item
         for item in await fetch_all(harness.adapter.payments, harness.account, 0, FAR_FUTURE_MS)

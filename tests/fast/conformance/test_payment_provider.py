@@ -74,17 +74,19 @@ async def test_closed_payment_cannot_be_paid_and_paid_one_cannot_be_closed(harne
 
 async def test_partial_refunds_are_idempotent_and_limited_to_amount_paid(harness: ProviderHarness):
     payment = await open_and_pay(harness)
-    order = replace(ORDER, reference=payment.reference)
-    first = await harness.adapter.refund(harness.account, order)
+    refund_request = replace(ORDER, reference=payment.reference)
+    first = await harness.adapter.refund(harness.account, refund_request)
     assert first.state in ACCEPTED_REFUND_STATES
-    assert (await harness.adapter.refund(harness.account, order)).id == first.id
-    rest = replace(order, id=OPENING.id + "-2", amount_minor=20_000)
+    assert (await harness.adapter.refund(harness.account, refund_request)).id == first.id
+    rest = replace(refund_request, id=OPENING.id + "-2", amount_minor=20_000)
     assert (await harness.adapter.refund(harness.account, rest)).state in ACCEPTED_REFUND_STATES
     with pytest.raises(Rejected):
-        await harness.adapter.refund(harness.account, replace(order, id=OPENING.id + "-3", amount_minor=1))
-    listed = await harness.adapter.refunds(harness.account, order.reference, order.currency)
+        await harness.adapter.refund(
+            harness.account, replace(refund_request, id=OPENING.id + "-3", amount_minor=1)
+        )
+    listed = await harness.adapter.refunds(harness.account, refund_request.reference, refund_request.currency)
     assert {(refund.order, refund.amount_minor) for refund in listed} == {
-        (order.id, order.amount_minor),
+        (refund_request.id, refund_request.amount_minor),
         (rest.id, 20_000),
     }
     assert all(refund.state in ACCEPTED_REFUND_STATES for refund in listed)
@@ -96,11 +98,11 @@ async def test_busy_provider_raises_unavailable_and_retry_succeeds(fallible_harn
     provider.inject_fault(Fault.BUSY)
     with pytest.raises(Unavailable):
         await provider.adapter.open(provider.account, opening())
-    order = replace(ORDER, reference=(await open_and_pay(provider)).reference)
+    refund_request = replace(ORDER, reference=(await open_and_pay(provider)).reference)
     provider.inject_fault(Fault.BUSY)
     with pytest.raises(Unavailable):
-        await provider.adapter.refund(provider.account, order)
-    assert (await provider.adapter.refund(provider.account, order)).state in ACCEPTED_REFUND_STATES
+        await provider.adapter.refund(provider.account, refund_request)
+    assert (await provider.adapter.refund(provider.account, refund_request)).state in ACCEPTED_REFUND_STATES
 
 
 @pytest.mark.parametrize("fault", [Fault.FAILED, Fault.LOST])
@@ -113,23 +115,23 @@ async def test_retry_after_unknown_outcome_pays_and_refunds_once(
         await provider.adapter.open(provider.account, opening())
     payment = await open_and_pay(provider, attempt=2)
     assert payment.state is ProviderPaymentState.PAID
-    order = replace(ORDER, reference=payment.reference, amount_minor=14_000)
+    refund_request = replace(ORDER, reference=payment.reference, amount_minor=14_000)
     provider.inject_fault(fault)
     with pytest.raises(OutcomeUnknown):
-        await provider.adapter.refund(provider.account, order)
-    await _retry_refund(provider, order)
-    rest = replace(order, id=OPENING.id + "-2", amount_minor=16_000)
+        await provider.adapter.refund(provider.account, refund_request)
+    await _retry_refund(provider, refund_request)
+    rest = replace(refund_request, id=OPENING.id + "-2", amount_minor=16_000)
     assert (
         await provider.adapter.refund(provider.account, rest)
     ).state in ACCEPTED_REFUND_STATES  # would exceed the payment after a duplicate refund
 
 
-async def _retry_refund(provider: ProviderHarness, order: RefundOrder) -> None:
+async def _retry_refund(provider: ProviderHarness, refund_request: RefundOrder) -> None:
     """Retry a refund until its outcome is known."""
     for attempt in range(2, 5):
         try:
             assert (
-                await provider.adapter.refund(provider.account, replace(order, attempt=attempt))
+                await provider.adapter.refund(provider.account, replace(refund_request, attempt=attempt))
             ).state in ACCEPTED_REFUND_STATES
         except OutcomeUnknown:
             continue
@@ -139,10 +141,12 @@ async def _retry_refund(provider: ProviderHarness, order: RefundOrder) -> None:
 
 async def test_refund_that_fails_after_acceptance_is_listed_as_failed(fallible_harness: ProviderHarness):
     provider = fallible_harness
-    order = replace(ORDER, reference=(await open_and_pay(provider)).reference)
-    refund = await provider.adapter.refund(provider.account, order)
+    refund_request = replace(ORDER, reference=(await open_and_pay(provider)).reference)
+    refund = await provider.adapter.refund(provider.account, refund_request)
     provider.fail_refund(refund.id)
-    (listed,) = await provider.adapter.refunds(provider.account, order.reference, order.currency)
+    (listed,) = await provider.adapter.refunds(
+        provider.account, refund_request.reference, refund_request.currency
+    )
     assert listed.state is RefundState.FAILED
 
 

@@ -36,7 +36,8 @@ class SimulatedGroup:
                     self.moves += 1
             if not any(plan.take or plan.give for plan in plans.values()):
                 return {
-                    name: {p for p, owner in self.owners.items() if owner == name} for name in self.members
+                    name: {partition for partition, owner in self.owners.items() if owner == name}
+                    for name in self.members
                 }
         raise AssertionError("the assignment does not converge")
 
@@ -99,13 +100,19 @@ def test_assignment_converges_with_every_wanted_partition_owned(
     members: dict[str, tuple[int, frozenset[int]]], owners: dict[int, str]
 ):
     """The owners "x" and "y" are dead members whose keys remain."""
-    living = {name: Member(joined, wants) for name, (joined, wants) in members.items()}
+    live_members = {name: Member(joined, wants) for name, (joined, wants) in members.items()}
     # An owner that no longer wants what it owns releases it by itself.
-    initial_owners = {p: o for p, o in owners.items() if o not in living or p in living[o].wants}
-    shares = SimulatedGroup(living, initial_owners).settle()
+    initial_owners = {
+        partition: owner
+        for partition, owner in owners.items()
+        if owner not in live_members or partition in live_members[owner].wants
+    }
+    shares = SimulatedGroup(live_members, initial_owners).settle()
     owned = set(initial_owners) | set().union(*shares.values())
-    assert owned >= set().union(*(member.wants for member in living.values()))
-    if len({member.wants for member in living.values()}) == 1 and set(initial_owners.values()) <= set(living):
+    assert owned >= set().union(*(member.wants for member in live_members.values()))
+    if len({member.wants for member in live_members.values()}) == 1 and set(initial_owners.values()) <= set(
+        live_members
+    ):
         sizes = [len(share) for share in shares.values()]
         assert max(sizes) - min(sizes) <= 1
 

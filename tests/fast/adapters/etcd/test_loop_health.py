@@ -22,7 +22,7 @@ class SimulatedProcess:
         self.health.tick()
 
     def seconds_until(self, pattern, *, is_slow, at_most_s=100.0):
-        """Repeat the pattern until the health equals `is_slow`.
+        """Repeat the pattern until `health.is_slow()` equals `is_slow`.
 
         Return the seconds taken, or None on timeout.
         """

@@ -1,7 +1,6 @@
 """Race conditions in the Kafka log reader, tested with mock brokers.
 
-The reader keeps a window (read-ahead buffer) for each assigned partition, and can pause fetching for it. The
-arguments of `read` are partition, offset, maximum number of records and seconds to wait.
+The reader keeps a window (read-ahead buffer) for each assigned partition, and can pause fetching for it.
 """
 
 from __future__ import annotations
@@ -56,17 +55,17 @@ async def test_pending_pause_or_resume_does_not_affect_new_assignment(
     """The pause or resume is requested in the same event loop iteration in which the partition is
     reassigned.
     """
-    assert len(await reader.read(0, 2_000, 100, 10)) == 100
+    assert len(await reader.read(partition=0, offset=2_000, max_records=100, wait_s=10)) == 100
     window = reader._windows[0]
     if not paused:
         reader._pause(window, paused=True)
         await asyncio.gather(*reader._tasks)
     admin.before = lambda: reader._pause(window, paused=paused)
-    assert len(await reader.read(0, 0, 100, 10)) == 100
+    assert len(await reader.read(partition=0, offset=0, max_records=100, wait_s=10)) == 100
 
 
 async def test_partition_of_cancelled_read_is_unassigned_as_idle(reader: Reader) -> None:
-    reading = asyncio.create_task(reader.read(0, 0, 100, 10))
+    reading = asyncio.create_task(reader.read(partition=0, offset=0, max_records=100, wait_s=10))
     while not reader._windows:  # noqa: ASYNC110 - a few rounds of the loop
         await asyncio.sleep(0)
     reading.cancel()

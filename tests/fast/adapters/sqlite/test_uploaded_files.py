@@ -22,16 +22,18 @@ async def test_legacy_upload_is_migrated_to_a_file_and_deleted_with_its_rows(tmp
     legacy_store = SqlDocuments(await DocumentsFile.open(tmp_path / "documents.db"))
     await legacy_store.add(parts)
     await legacy_store.close()
-    for is_moved in (False, True):
+    for is_migrated in (False, True):
         documents = await SqliteDocuments.open(tmp_path)
-        assert await documents.documents(Selection("acme", FILE_PART, about="form"), 9) == parts
+        assert await documents.documents(Selection("acme", FILE_PART, about="form"), limit=9) == parts
         await documents.close()
-        assert ((tmp_path / "documents.db").stat().st_size < 200_000) == is_moved
+        assert ((tmp_path / "documents.db").stat().st_size < 200_000) == is_migrated
         migrate_uploads_to_files(tmp_path)
     (rows,) = Dump(tmp_path).rows("registration.documents")
     assert [row[-1] for row in reversed(rows)] == [part.content for part in parts]
 
     documents = await SqliteDocuments.open(tmp_path)
-    assert (await documents.forget("other", "form"), len(stored_names(tmp_path))) == (0, 1)
-    assert (await documents.forget("acme", "form"), len(stored_names(tmp_path))) == (2, 0)
+    assert await documents.forget("other", "form") == 0
+    assert len(stored_names(tmp_path)) == 1
+    assert await documents.forget("acme", "form") == 2
+    assert len(stored_names(tmp_path)) == 0
     await documents.close()

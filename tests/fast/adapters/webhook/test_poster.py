@@ -235,11 +235,11 @@ async def test_connections_are_reused_and_limited_per_host(poster, monkeypatch):
 
 
 async def test_name_resolution_counts_towards_timeout(monkeypatch):
-    left_s = []
+    remaining_timeouts_s = []
     send = Exchange.send
 
     async def recording_send(exchange: Exchange, request: bytes, timeout_s: float) -> ClientResponse:
-        left_s.append(timeout_s)
+        remaining_timeouts_s.append(timeout_s)
         return await send(exchange, request, timeout_s)
 
     async def slow_resolve(host: str, port: int):
@@ -252,7 +252,7 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
         url = receiver.url.replace("127.0.0.1", "slow.example.org")
         assert (await poster.post(make_post(url))).sent is Sent.ACCEPTED
     await poster.close()
-    assert left_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
+    assert remaining_timeouts_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
 
 
 async def test_post_is_not_sent_when_no_connection_is_free_in_time(monkeypatch):

@@ -18,7 +18,7 @@ def test_window_ignores_duplicates_and_stops_at_gaps():
     def records(*offsets: int) -> list[LogRecord]:
         return [LogRecord(offset, append_ms=0, value=b"%d" % offset) for offset in offsets]
 
-    window = Window(0, 10, 10, 0)
+    window = Window(partition=0, offset=10, known_end=10, oldest_offset=0)
     assert window.add(records(10, 11)) and window.next_offset == 12
     assert window.add(records(10, 11, 12)) and window.next_offset == 13
     assert window.add(records(11)) and window.next_offset == 13

@@ -1,6 +1,6 @@
 """Tests of how the PostgreSQL adapter finds the primary server during a failover.
 
-Two functions are replaced by fakes: `open_link` connects to a host, and `see_leading` raises unless that host
+Two functions are replaced by fakes: `open_link` connects to a host, and `require_primary` raises unless it
 is the primary.
 """
 

@@ -127,14 +127,16 @@ def failing_commits(store: Any, code: int) -> Iterator[None]:
 
 @for_each_store
 async def test_foreign_file_is_refused_and_left_unchanged(store: Any, tmp_path: Path):
-    garbage, foreign, other = (tmp_path / name for name in ("garbage.db", "foreign.db", "other.db"))
+    garbage, foreign, other_store_file = (
+        tmp_path / name for name in ("garbage.db", "foreign.db", "other.db")
+    )
     garbage.write_bytes(b"this is no database at all, but long enough to look at" * 50)
     connection = sqlite3.connect(foreign)
     connection.execute("CREATE TABLE theirs (x)")
     connection.close()
-    another = AccessFile if store is not AccessFile else SqliteVault
-    await (await another.open(other)).close()
-    for path in (garbage, foreign, other):
+    other_store = AccessFile if store is not AccessFile else SqliteVault
+    await (await other_store.open(other_store_file)).close()
+    for path in (garbage, foreign, other_store_file):
         before = path.read_bytes()
         with pytest.raises(Mismatch, match="move it away") as refused:
             await store.open(path)
@@ -198,12 +200,12 @@ async def test_stores_default_to_wal_and_full_sync(store: Any, tmp_path: Path):
 async def test_an_append_is_acknowledged_after_its_commit(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     """While COMMIT has not returned, nothing is acknowledged and nothing can be read."""
     gate = CommitGate(monkeypatch)
-    reading = asyncio.create_task(log.read(0, 0, 10, DEADLINE_S))
+    reading = asyncio.create_task(log.read(partition=0, offset=0, max_records=10, wait_s=DEADLINE_S))
     appending = asyncio.create_task(log.append(0, Record(b"one")))
     await gate.reached()
     assert not appending.done()
     assert await log.bounds(0) == (0, 0)
-    assert await log.read(0, 0, 10, 0) == []
+    assert await log.read(partition=0, offset=0, max_records=10, wait_s=0) == []
     gate.opened.set()
     assert (await appending).offset == 0
     assert len(await reading) == 1
@@ -225,7 +227,7 @@ async def test_append_all_stores_records_contiguously(log: SqliteLog, monkeypatc
     batches = [[Record(b"%d%d" % (call, number)) for number in range(3)] for call in range(3)]
     results = await asyncio.gather(*(log.append_all(0, records) for records in batches))
     assert [result.offset for result in results] == [0, 3, 6]
-    assert [result.value for result in await log.read(0, 0, 10, 0)] == [
+    assert [result.value for result in await log.read(partition=0, offset=0, max_records=10, wait_s=0)] == [
         record.value for records in batches for record in records
     ]
     assert gate.commits == 3
@@ -260,7 +262,10 @@ async def test_a_failed_commit_fails_its_whole_group(log: SqliteLog, code: int, 
     assert [type(result) for result in results] == [expected] * 5
     assert await log.bounds(0) == (0, 1)
     assert (await log.append(0, Record(b"after"))).offset == 1
-    assert [record.value for record in await log.read(0, 0, 10, 0)] == [b"before", b"after"]
+    assert [record.value for record in await log.read(partition=0, offset=0, max_records=10, wait_s=0)] == [
+        b"before",
+        b"after",
+    ]
 
 
 async def test_unstorable_value_is_rejected_without_stopping_writer_thread(
@@ -403,7 +408,7 @@ async def test_old_records_come_from_the_file(log: SqliteLog, monkeypatch: pytes
         await asyncio.gather(*(log.append(0, Record(value)) for value in expected[start : start + 20]))
     assert len(log._tails[0]._records) <= 50
     values: list[bytes] = []
-    while page := await log.read(0, len(values), 37, 0):
+    while page := await log.read(partition=0, offset=len(values), max_records=37, wait_s=0):
         assert [record.offset for record in page] == list(range(len(values), len(values) + len(page)))
         values += [record.value for record in page]
     assert values == expected
@@ -426,10 +431,10 @@ async def test_the_wal_does_not_grow_without_end(
     assert await wal_size_after(60) <= before
     reading = ledger.rows()
     await anext(reading)
-    held = await wal_size_after(20)  # a snapshot keeps the WAL from starting anew
+    size_during_read = await wal_size_after(20)  # a snapshot keeps the WAL from starting anew
     await reading.aclose()
-    assert held > before
-    assert await wal_size_after(60) <= held + before
+    assert size_during_read > before
+    assert await wal_size_after(60) <= size_during_read + before
 
 
 async def test_read_only_stores_follow_commits_and_refuse_writes(
@@ -443,15 +448,19 @@ async def test_read_only_stores_follow_commits_and_refuse_writes(
     try:
         assert reader.identity == log.identity
         assert await rows(copy) == await rows(ledger)
-        assert [record.value for record in await reader.read(0, 0, 10, 1)] == [b"one"]
+        assert [
+            record.value for record in await reader.read(partition=0, offset=0, max_records=10, wait_s=1)
+        ] == [b"one"]
         await log.append(0, Record(b"two"))
         await driver.decide(b"garbage")
         assert await reader.bounds(0) == (0, 2)
-        assert [record.value for record in await reader.read(0, 1, 10, 1)] == [b"two"]
-        assert await reader.read(0, 2, 10, 0.01) == []
+        assert [
+            record.value for record in await reader.read(partition=0, offset=1, max_records=10, wait_s=1)
+        ] == [b"two"]
+        assert await reader.read(partition=0, offset=2, max_records=10, wait_s=0.01) == []
         assert await rows(copy) == await rows(ledger)
         with pytest.raises(Mismatch):
-            await reader.read(0, 3, 10, 0)
+            await reader.read(partition=0, offset=3, max_records=10, wait_s=0)
         with pytest.raises(Unavailable):
             await reader.append(0, Record(b"no"))
         with pytest.raises(Unavailable):
@@ -571,14 +580,14 @@ async def test_older_ledger_is_readable_and_upgraded_when_opened_for_writing(tmp
     older.close()
     reading = await SqliteLedger.open(path, read_only=True)
     assert await rows(reading) == before
-    times = await reading.times(0, 0, 1)
+    times = await reading.times(partition=0, offset=0, seq=1)
     assert times[0] is not None
     assert times[1] is None
     await reading.close()
     for _ in range(2):
         ledger = await SqliteLedger.open(path)
         assert await rows(ledger) == before
-        assert await ledger.times(0, 0, 1) == times
+        assert await ledger.times(partition=0, offset=0, seq=1) == times
         await ledger.close()
         assert layout_of(path) == new
 
@@ -601,15 +610,24 @@ async def test_an_erasure_finds_every_notice_of_a_person(tmp_path: Path, monkeyp
     monkeypatch.setattr(notices, "_INDEX_BATCH_ROWS", 30)
     path = tmp_path / "notices.db"
     store = await SqliteNotices.open(path)
-    await store.record(0, 0, 80, Planned([notice(seq, ("anna", "berta")[seq % 2]) for seq in range(1, 81)]))
+    await store.record(
+        partition=0,
+        after_seq=0,
+        upto_seq=80,
+        planned=Planned([notice(seq, ("anna", "berta")[seq % 2]) for seq in range(1, 81)]),
+    )
     erased = Planned(erased=[("evt", "anna")])
     first = [notice(seq).id for seq in range(2, 81, 2)]
-    assert await store.record(0, 80, 80, erased) == first
+    assert await store.record(partition=0, after_seq=80, upto_seq=80, planned=erased) == first
     connection = store._writer.connection
     assert connection.execute("SELECT count(*), max(place) FROM recipients").fetchone() == (80, 80)
     later = [notice(81), notice(82, "berta"), notice(83)]
-    await store.record(0, 80, 83, Planned(later))
-    assert await store.record(0, 83, 83, erased) == [*first, later[0].id, later[2].id]
+    await store.record(partition=0, after_seq=80, upto_seq=83, planned=Planned(later))
+    assert await store.record(partition=0, after_seq=83, upto_seq=83, planned=erased) == [
+        *first,
+        later[0].id,
+        later[2].id,
+    ]
     assert connection.execute("SELECT max(place) FROM recipients").fetchone() == (80,)
     assert (await store.counts())[NoticeStatus.SUPPRESSED] == 42
     await store.close()

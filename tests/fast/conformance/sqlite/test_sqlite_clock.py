@@ -1,7 +1,6 @@
 """Tests that a hold (temporary seat reservation) keeps its duration when the system clock jumps.
 
-The holds last 60 seconds. `ledger.due(partition, now_ms, limit)` queries the SQLite database for expired
-holds.
+The holds last 60 seconds. `ledger.due` queries the SQLite database for expired holds.
 """
 
 from __future__ import annotations
@@ -34,9 +33,11 @@ async def test_forward_clock_jump_does_not_shorten_hold(tmp_path: Path):
     held = await driver.create_registration(event)
     clock.skew_ms = DAY_MS
     clock.ms += 59_999
-    assert await ledger.due(0, clock.now_ms(), 10) == []
+    assert await ledger.due(partition=0, before_ms=clock.now_ms(), limit=10) == []
     clock.ms += 1
-    assert [due.registration for due in await ledger.due(0, clock.now_ms(), 10)] == [held.id]
+    assert [
+        due.registration for due in await ledger.due(partition=0, before_ms=clock.now_ms(), limit=10)
+    ] == [held.id]
     await ledger.close()
 
 
@@ -55,7 +56,9 @@ async def test_backward_clock_jump_does_not_extend_hold_after_restart(tmp_path: 
     await ledger.close()
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
     clock.ms += 59_999
-    assert await ledger.due(0, clock.now_ms(), 10) == []
+    assert await ledger.due(partition=0, before_ms=clock.now_ms(), limit=10) == []
     clock.ms += 2
-    assert [due.registration for due in await ledger.due(0, clock.now_ms(), 10)] == [held.id]
+    assert [
+        due.registration for due in await ledger.due(partition=0, before_ms=clock.now_ms(), limit=10)
+    ] == [held.id]
     await ledger.close()

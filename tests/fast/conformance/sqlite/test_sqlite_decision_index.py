@@ -2,7 +2,7 @@
 
 These lookups detect duplicate commands and repeated registrations. An in-memory probabilistic filter, loaded
 in the background, rules out new keys. The stored index is divided into blocks of log offsets, and is written
-in batches of `STEP` decisions. A test's `driver` decides commands and commits the results to the ledger.
+in batches. A test's `driver` decides commands and commits the results to the ledger.
 """
 
 from __future__ import annotations
@@ -101,8 +101,10 @@ async def test_commands_and_people_are_found_in_old_block(
     stored = await ledger.decision(command.id)
     assert stored is not None
     assert stored[0].subject == first.id
-    assert (await ledger.keys_of(event, "anna", 1 << 47))[0] == first.box.key_id
-    assert [entry.subject for entry, _ in await ledger.history(event, "anna", -1, 10)][:1] == [first.id]
+    assert (await ledger.keys_of(event, "anna", before_offset=1 << 47))[0] == first.box.key_id
+    assert [entry.subject for entry, _ in await ledger.history(event, "anna", after=-1, limit=10)][:1] == [
+        first.id
+    ]
     await ledger.close()
 
 
@@ -124,7 +126,7 @@ async def test_second_decision_of_command_is_rejected_across_blocks(ledger: Sqli
     driver = await gateway(ledger)
     command = driver.envelope(driver.register("evt_none").body)
     await driver.decide(command)
-    other_partition = await gateway(ledger, 1)
+    other_partition = await gateway(ledger, partition=1)
     if complete:
         await wait_until_keys_loaded(ledger)
     else:
@@ -173,14 +175,14 @@ async def test_an_older_ledger_is_upgraded(tmp_path: Path, caplog: pytest.LogCap
     event = await driver.create(event_spec())
     command = driver.register(event, "anna")
     first = (await driver.decide(command)).registrations[0]
-    facts = await ledger.facts(0, 0, 10)
+    facts = await ledger.facts(partition=0, after_seq=0, limit=10)
     rows = [row async for row in ledger.rows()]
-    history = await ledger.history(event, "anna", -1, 10)
+    history = await ledger.history(event, "anna", after=-1, limit=10)
     await ledger.close()
     downgrade_schema(path, version)
     reader = await SqliteLedger.open(path, read_only=True)
     assert [row async for row in reader.rows()] == rows
-    assert await reader.history(event, "anna", -1, 10) == history
+    assert await reader.history(event, "anna", after=-1, limit=10) == history
     stored = await reader.decision(command.id)
     assert stored is not None and stored[0].subject == first.id
     await reader.close()
@@ -191,8 +193,8 @@ async def test_an_older_ledger_is_upgraded(tmp_path: Path, caplog: pytest.LogCap
     driver.ledger = ledger
     await driver.take_over()
     await wait_until_keys_loaded(ledger)
-    assert await ledger.facts(0, 0, 10) == facts
-    assert await ledger.history(event, "anna", -1, 10) == history
+    assert await ledger.facts(partition=0, after_seq=0, limit=10) == facts
+    assert await ledger.history(event, "anna", after=-1, limit=10) == history
     assert await ledger.registration(first.id) == first
     second = await driver.create_registration(event, "anna")
     assert await ledger.earlier([second]) == {second.id: first.id}
@@ -215,10 +217,14 @@ async def test_decisions_are_found_before_and_after_being_indexed(
             for store in (ledger, reader):
                 stored = await store.decision(commands[number].id)
                 assert stored is not None
-                assert await store.history(event, f"p{number}", -1, 10) == [stored]
-                (registration,) = await store.registrations(Filter(event, person=f"p{number}"), -1, 10)
+                assert await store.history(event, f"p{number}", after=-1, limit=10) == [stored]
+                (registration,) = await store.registrations(
+                    Filter(event, person=f"p{number}"), after=-1, limit=10
+                )
                 assert registration.id == stored[0].subject
-                assert await ledger.keys_of(event, f"p{number}", 1 << 47) == [registration.box.key_id]
+                assert await ledger.keys_of(event, f"p{number}", before_offset=1 << 47) == [
+                    registration.box.key_id
+                ]
     await reader.close()
     await ledger.close()
     ledger = driver.ledger = await SqliteLedger.open(tmp_path / "ledger.db")
@@ -252,7 +258,7 @@ async def test_key_loading_misses_no_decision_that_is_indexed_meanwhile(
 
 
 async def test_key_loading_misses_no_decision_made_during_another_takeover(ledger: SqliteLedger):
-    first, second = await gateway(ledger), await gateway(ledger, 1)
+    first, second = await gateway(ledger), await gateway(ledger, partition=1)
     event = await second.create(event_spec(10_000))
     commands = [second.register(event, f"p{number}") for number in range(20)]
     for command in commands:

@@ -64,11 +64,12 @@ async def test_cross_site_sign_in_is_refused():
     async with running_console() as (platform, sign_ins, sign_in):
         await sign_in()
         (member,) = await sign_ins.members.members("acme")
-        lured = Browser(platform.client(**{"sec-fetch-site": "cross-site"}))
+        victim = Browser(platform.client(**{"sec-fetch-site": "cross-site"}))
         for path in (f"/{await sign_ins.link(member.id)}", "/passkey", ""):
-            await lured.open(f"/console/sign-in{path}")
-            await lured.send({"email": "owner@example.org", "credential": "{}"}, f"/console/sign-in{path}")
-            assert (lured.page.status_code, "form has expired" in lured.page.text) == (403, True)
+            await victim.open(f"/console/sign-in{path}")
+            await victim.send({"email": "owner@example.org", "credential": "{}"}, f"/console/sign-in{path}")
+            assert victim.page.status_code == 403
+            assert "form has expired" in victim.page.text
 
 
 async def test_session_cookie_is_invalid_after_sign_out():
@@ -121,7 +122,8 @@ async def test_same_site_form_input_survives_sign_out():
         refused = await ada.client.post("/console/events/new", data=form, headers=cross_site)
         assert refused.headers["location"] == "/console/sign-in"
         preserved = await ada.client.post("/console/events/new", data=form, headers=same_origin)
-        assert (preserved.status_code, "Party &amp; &lt;more&gt;" in preserved.text) == (403, True)
+        assert preserved.status_code == 403
+        assert "Party &amp; &lt;more&gt;" in preserved.text
         (member,) = await sign_ins.members.members("acme")
         await ada.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
         await ada.send({})

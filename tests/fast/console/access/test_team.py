@@ -137,7 +137,9 @@ async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
         grace = Browser(platform.client())
         await grace.open(link_in(mail))
         text = await grace.send({})
-        assert ("Theirs" in text, "Other" in text, "/console/team" in text) == (True, False, False)
+        assert "Theirs" in text
+        assert "Other" not in text
+        assert "/console/team" not in text
         assert "Only one event" in await owner.open("/console/team")
         for path, status in ((allowed, 200), (other, 404)):
             await grace.open(f"/console/events/{path}")
@@ -160,7 +162,7 @@ async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
 async def test_members_of_a_single_event_can_open_its_pages(role):
     async with running_console() as (platform, sign_ins, sign_in):
         event = await platform.open_event()
-        person = (await platform.register(event)).json()["registration"]["id"]
+        registration_id = (await platform.register(event)).json()["registration"]["id"]
         member_browser = await sign_in(role)
         (member,) = await sign_ins.members.members("acme")
         pages = {
@@ -169,7 +171,10 @@ async def test_members_of_a_single_event_can_open_its_pages(role):
             for operation in endpoint.operations.values()
             if operation.method == "GET" and operation.path.startswith("/console/events/{event}")
         }
-        paths = {template.replace("{event}", event).replace("{registration}", person) for template in pages}
+        paths = {
+            template.replace("{event}", event).replace("{registration}", registration_id)
+            for template in pages
+        }
         statuses = {}
         for events in ((), (event,)):
             await sign_ins.members.save(replace(member, events=events))

@@ -148,4 +148,5 @@ async def test_looking_up_a_refund_is_not_logged_as_a_refund():
 async def test_a_volunteer_without_the_link_is_told_to_ask_for_it(method):
     async with running_console() as (platform, _, _):
         page = await platform.public.request(method, f"/door/{await platform.open_event()}/box-office")
-        assert (page.status_code, "ask the organizer" in page.text) == (403, True)
+        assert page.status_code == 403
+        assert "ask the organizer" in page.text

@@ -26,7 +26,8 @@ async def test_door_staff_check_tickets_in_and_undo_it():
         assert ">Welcome<" in text
         assert ">Ada<" in text
         repeated = await helper.send({"ticket": code})
-        assert (helper.page.status_code, "Already checked in" in repeated) == (409, True)
+        assert helper.page.status_code == 409
+        assert "Already checked in" in repeated
         assert "Checked in today, " in repeated
         await helper.open(path)
         await helper.send({"ticket": code})
@@ -45,7 +46,8 @@ async def test_check_in_by_code_shows_amount_due():
             member = await sign_in(role)
             await member.open(path)
             text = await member.send(scan)
-            assert (">Welcome, payment due<" in text, "To pay: €25<" in text) == (True, True)
+            assert ">Welcome, payment due<" in text
+            assert "To pay: €25<" in text
             assert (f"/people/{registration['id']}" in text) == (role is Role.OWNER)
             assert "To pay" not in await member.send(scan | {"undo": "1"})
 
@@ -157,7 +159,9 @@ async def test_a_ticket_link_shows_only_event_and_ticket():
         code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
         path = ticket_url("http://house", event, code).removeprefix("HTTP://HOUSE")
         page = (await platform.public.get(path)).text
-        assert ("Party" in page, code in page, "Ada" in page) == (True, True, False)
+        assert "Party" in page
+        assert code in page
+        assert "Ada" not in page
         forged = code[:-1] + ("A" if code[-1] != "A" else "Q")
         assert (await platform.public.get(path.replace(code, forged))).status_code == 422
         phone, _ = await sign_in_phone(platform, sign_in, event)
@@ -320,4 +324,5 @@ async def test_a_typed_code_of_a_cancelled_order_is_reported_as_cancelled():
         helper = await sign_in(Role.DOOR)
         await helper.open(f"/console/events/{event}/door")
         text = await helper.send({"ticket": order["seats"][0]["ticket"]})
-        assert ("was cancelled" in text, "once it is paid" in text) == (True, False)
+        assert "was cancelled" in text
+        assert "once it is paid" not in text

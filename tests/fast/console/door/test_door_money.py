@@ -155,7 +155,9 @@ async def test_online_payment_is_not_offered_for_real_ticket_in_test_mode():
         assert (settings["cash"], settings["online"]) == (True, False)
         for path in (f"/r/{link}", f"/r/{link}/tickets"):
             page = (await platform.public.get(path)).text
-            assert ("€25 to pay" in page, "Pay now" in page, f"/r/{link}/pay" in page) == (True, False, False)
+            assert "€25 to pay" in page
+            assert "Pay now" not in page
+            assert f"/r/{link}/pay" not in page
 
 
 def _decode_qr_svg(svg):
@@ -207,7 +209,7 @@ async def test_door_sale_to_a_group_spans_price_steps_up_to_capacity():
         sale = {"category": "early", "count": 3, "scan_id": "1", "steps": [seat["key"] for seat in seats]}
         for body, result in (sale, "in"), (sale | {"undo": True}, "out"):
             assert (await phone.post(f"/door/{event}/sales", json=body)).json()["result"] == result
-        till = Browser(phone)
-        assert "3 left" in await till.open(f"/door/{event}/box-office")
-        assert "€55" in await till.send({"n.early": "3", "action": "preview"})
-        assert "€55 in cash" in await till.send({"n.early": "3", "action": "at_door"})
+        cashier = Browser(phone)
+        assert "3 left" in await cashier.open(f"/door/{event}/box-office")
+        assert "€55" in await cashier.send({"n.early": "3", "action": "preview"})
+        assert "€55 in cash" in await cashier.send({"n.early": "3", "action": "at_door"})

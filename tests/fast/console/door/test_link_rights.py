@@ -37,12 +37,12 @@ class Cashier(Browser):
         await self.send(fields, self.path + page)
         return self.page.is_success
 
-    async def sell(self, *categories, action="at_door"):
+    async def sell(self, *ticket_types, action="at_door"):
         """Sell one ticket of each type.
 
         Return the sale's id and first ticket code, or None if nothing was sold.
         """
-        await self.post("", {f"n.{key}": "1" for key in categories} | {"action": action, "name": "Ada"})
+        await self.post("", {f"n.{key}": "1" for key in ticket_types} | {"action": action, "name": "Ada"})
         codes = re.findall("<code>(.+)</code>", self.page.text)
         return (self.page.url.path.rpartition("/")[2], codes[0]) if codes else None
 
@@ -84,7 +84,7 @@ async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
         path = f"/console/events/{event}/door"
         for ticked in {}, {"may_sell": "1"}:
             assert "checked" not in await staff.open(f"{path}?show=link")
-            await staff.send(ticked, f"{path}s")
+            await staff.send(ticked, f"/console/events/{event}/doors")
             page = await staff.open(path)
             assert ("May sell" in page, "May refund" in page) == (bool(ticked), False)
 

@@ -116,7 +116,9 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         assert "data-used" in (await platform.public.get(order, follow_redirects=True)).text
         assert "Came at least once" in await ada.open(f"/console/events/{event}")
         table = await ada.open(f"/console/events/{event}/attendance")
-        assert (table.count('aria-label="Came"'), ">Ada<" in table, ">Bo<" in table) == (1, True, False)
+        assert table.count('aria-label="Came"') == 1
+        assert ">Ada<" in table
+        assert ">Bo<" not in table
         cursor = unescape(table.partition('href="?cursor=')[2].partition('"')[0])
         assert ">Bo<" in await ada.open(f"/console/events/{event}/attendance?cursor={cursor}")
         today += timedelta(days=3)

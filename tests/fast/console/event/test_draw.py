@@ -142,9 +142,9 @@ async def test_the_pages_follow_a_draw_through_its_phases():
         assert "Edna" in await ada.open(f"{base}/people?status=unverified")
         assert "counts only once" in await ada.open(f"{base}/people/{unverified['id']}")
         first = entries[0]["registration"]
-        person = await ada.open(f"{base}/people/{first['id']}")
-        assert short_entry(first["entry"]["id"]) in person and "Entered the draw" in person
-        assert "open=transfer" not in person
+        person_page = await ada.open(f"{base}/people/{first['id']}")
+        assert short_entry(first["entry"]["id"]) in person_page and "Entered the draw" in person_page
+        assert "open=transfer" not in person_page
         for query in "", "?status=entered":
             assert texts("en", "console")["messages"]["size"].format(count=4) in page_text(
                 await ada.open(f"{base}/messages/new{query}")

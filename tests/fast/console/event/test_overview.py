@@ -168,13 +168,13 @@ async def test_draft_is_deleted_after_confirmation_and_frees_its_slug():
 async def test_cancelled_event_can_be_deleted_only_without_registrations():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
-        for people in (0, 1):
-            event = await platform.open_event(slug=f"event-{people}")
-            if people:
+        for registration_count in (0, 1):
+            event = await platform.open_event(slug=f"event-{registration_count}")
+            if registration_count:
                 await platform.register(event, person("Bo"))
             assert "Delete event" not in await ada.open(f"/console/events/{event}")
             await platform.organizer.post(f"/v1/events/{event}/cancel")
-            assert ("Delete event" in await ada.open(f"/console/events/{event}")) is (not people)
+            assert ("Delete event" in await ada.open(f"/console/events/{event}")) is (not registration_count)
 
 
 async def test_cancelled_event_can_be_archived_and_restored():

@@ -66,7 +66,8 @@ async def test_statement_is_imported_and_unmatched_payment_is_assigned():
         assert "Autumn" in await owner.open(f"{PAGE}?payment={question['id']}")
         assert "Bob" in await owner.open(f"{PAGE}?payment={question['id']}&event={bob['event']}&find=bob")
         page = await owner.send({"action": "divide", f"amount.{bob['id']}": "8"})
-        assert ("must add up" in page, "Bob" in page) == (True, True)
+        assert "must add up" in page
+        assert "Bob" in page
         assert "open question" not in await owner.send({"action": "divide", f"amount.{bob['id']}": "9"})
         assert await importer.paid(ada, bob) == [2500, 900]
 
@@ -92,11 +93,9 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
         hidden = await importer.questions()
         rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
         page = await upload(manager, statement(*rows, gift := "2026-04-20,7.00,Dora,,a gift"))
-        assert (
-            "1 is for another event" in page,
-            "Autumn" in page,
-            "secret" in page,
-        ) == (True, False, False)
+        assert "1 is for another event" in page
+        assert "Autumn" not in page
+        assert "secret" not in page
         assert await importer.paid(ada, bob) == [2500, 0]
         assert "secret" not in await manager.open(PAGE)
         await manager.send({"action": "divide", f"amount.{bob['id']}": "7"})
@@ -130,18 +129,14 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
         for href in (f"/console/events/{ada['event']}/payments", "/console/invoices", f"{PAGE}/books"):
             assert f'href="{href}"' in page
         page = await owner.open(f"{PAGE}?month=2026-05")
-        assert (figures(page)["Received"], figures(page)["Still owed"], ">Ada<" in page) == (
-            "€0",
-            "€25",
-            False,
-        )
+        assert figures(page)["Received"] == "€0"
+        assert figures(page)["Still owed"] == "€25"
+        assert ">Ada<" not in page
         assert re.search(r"Spring.*€5\.00.*Autumn.*€25\.00", await owner.open(f"{PAGE}/open"), re.DOTALL)
         page = await (await sign_in(Role.VIEWER, events=(bob["event"],))).open(april)
-        assert (figures(page)["Received"], ">Ada<" in page, "/console/invoices" in page) == (
-            "€0",
-            False,
-            False,
-        )
+        assert figures(page)["Received"] == "€0"
+        assert ">Ada<" not in page
+        assert "/console/invoices" not in page
 
 
 async def test_recording_payments_without_a_file_asks_for_one():
@@ -163,13 +158,16 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
     """
     async with running_console() as (platform, _, sign_in):
         refund_client, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await sign_in()
-        for name, paid_minor, total, note in (("Ada", 2500, "€25", False), ("Bob", 3300, "€58", True)):
+        for name, paid_minor, total, mentions_undecided in (
+            ("Ada", 2500, "€25", False),
+            ("Bob", 3300, "€58", True),
+        ):
             order = await order_by_transfer(platform, refund_client.event, name)
             await refund_client.pay(order, paid_minor)
             await refund_client.cancel(order)
             page = await owner.open(f"/console/events/{refund_client.event}/payments")
             assert figures(page).get("To refund or decide") == total
-            assert ("Including €50 undecided" in page) == note
+            assert ("Including €50 undecided" in page) == mentions_undecided
 
 
 def test_the_link_to_a_refund_file_is_named_like_its_button():

@@ -200,7 +200,9 @@ async def test_viewer_sees_invoice_details_but_no_forms():
         assert "Set up invoices" not in await bob.open("/console/invoices")
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         page = await bob.open("/console/invoices?part=seller")
-        assert ("Quay Street 1" in page, "part=" in page, "<form" in page) == (True, False, False)
+        assert "Quay Street 1" in page
+        assert "part=" not in page
+        assert "<form" not in page
         assert "Create invoice" not in await bob.open(f"/console/events/{event}/people/{registration_id}")
 
 

@@ -376,8 +376,8 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
         await eventually(both_are_listed)
         await platform.organizer.post(f"{path}/online-payment-problems/{bo_payment}/dismiss")
 
-        async def preview(**order):
-            job = await platform.organizer.post(f"{path}/actions", json=order)
+        async def preview(**action_body):
+            job = await platform.organizer.post(f"{path}/actions", json=action_body)
             return await owner.open(f"/console/events/{event}/jobs/{job.json()['id']}")
 
         text = await preview(action="return_part", percent=10)
@@ -457,8 +457,10 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         await platform.organizer.post(f"{path}/money-returns", json={})
         await wait_for_refund(provider, payment, 2500)
         await fail_first_refund(platform, provider, event, payment)
-        holder = (await platform.public.get(f"/r/{platform.signer.link(registration, 2)}?lang=en")).text
-        assert ("Order cancelled" in holder, "your card" in holder, sums(holder)) == (True, False, {})
+        holder_page = (await platform.public.get(f"/r/{platform.signer.link(registration, 2)}?lang=en")).text
+        assert "Order cancelled" in holder_page
+        assert "your card" not in holder_page
+        assert sums(holder_page) == {}
         owner, payments_path = await sign_in(), f"/console/events/{event}/payments"
         page, payer_note = (
             f"/console/events/{event}/people/{registration}",
@@ -476,10 +478,12 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         assert "Record a refund of €25?" in owner.confirmation
         assert "2 people get an e-mail." in owner.confirmation
         assert payer_note not in await owner.open(page)
-        direct = [
+        direct_recipients = [
             to for to, _, text in series_mails(platform) if "€25" in text and "refunded you directly" in text
         ]
-        assert direct == (["ada@example.org"] if rules == 10 else []), "newer rules send the regular mail"
+        assert direct_recipients == (["ada@example.org"] if rules == 10 else []), (
+            "newer rules send the regular mail"
+        )
 
 
 async def test_amount_due_after_partial_refund_can_be_waived():
@@ -526,7 +530,8 @@ async def test_refunds_are_paid_with_bank_transfer_file():
         assert "File with 1 transfer, €25" in text
         (file,) = set(re.findall(r"refund-[0-9a-f]{16}", text))
         response = await owner.client.get(f"{page}/{file}")
-        assert (response.headers["content-type"], IBAN in response.text) == ("application/xml", True)
+        assert response.headers["content-type"] == "application/xml"
+        assert IBAN in response.text
         await owner.open(page)
         await owner.send({"action": "sent", "file": file}, page)
         assert owner.confirmation.startswith(
@@ -582,7 +587,8 @@ async def test_cash_refund_does_not_link_to_bank_transfer_file():
         path = f"/v1/registrations/{ada['id']}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 5000, "source": "at_door"})
         text = await owner.open(f"/console/events/{event}/payments")
-        assert ("€25 to refund" in text, "/payments/refunds" in text) == (True, False)
+        assert "€25 to refund" in text
+        assert "/payments/refunds" not in text
 
 
 async def test_organizer_grants_undecided_refund_and_it_is_paid_online():

@@ -53,7 +53,9 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
         await owner.send({"payment": payments["cleo"], "action": "refund"})
         assert owner.confirmation.startswith("Refund €25 to cleo@example.org?")
         text = await owner.send({"payment": payments["dan"], "action": "handled"})
-        assert ("cleo@" in text, "dan@" in text, "bo@" in text) == (False, False, True)
+        assert "cleo@" not in text
+        assert "dan@" not in text
+        assert "bo@" in text
         assert (provider.pages["cleo"].refunded_minor, provider.pages["dan"].refunded_minor) == (2500, 0)
 
         bo, _ = await create_held_order(platform, event, "Bo")

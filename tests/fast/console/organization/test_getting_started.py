@@ -30,7 +30,8 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
         await owner.open("/console/mail-account")
         fields = {name: str(value) for name, value in harness.account.items()}
         text = await owner.send(fields | {"password": "not-this"})
-        assert ("refused the user name or password" in text, "not-this" in text) == (True, False)
+        assert "refused the user name or password" in text
+        assert "not-this" not in text
         text = await owner.send(fields)
         assert "A test was sent to owner@example.org" in text
         assert "1 person is waiting for their tickets (all events)." in text

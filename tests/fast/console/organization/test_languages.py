@@ -29,7 +29,8 @@ async def test_pages_follow_the_region_and_the_offered_languages():
         page = await fetch_html(platform, f"/e/{event}?lang=fr")
         assert "February 25, 2037" in page
         assert "7:00 PM" in page
-        assert ('hreflang="de"' in page, 'hreflang="fr"' in page) == (True, False)
+        assert 'hreflang="de"' in page
+        assert 'hreflang="fr"' not in page
         assert "25. Februar 2037" in await fetch_html(platform, f"/e/{event}?lang=de")
         assert "February 25, 2037" in await member.open(f"/console/events/{event}")
         assert "subject.fr" not in await member.open(f"/console/events/{event}/messages/new")

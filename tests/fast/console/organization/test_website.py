@@ -82,7 +82,8 @@ async def test_mail_template_is_previewed_tested_saved_and_deleted():
         text = await ada.send(template | {"action": "preview"})
         assert "See you: Sample event" in text
         text = await ada.send(template | {"text": "{{ nobody }}", "action": "save"})
-        assert (ada.page.status_code, 'id="text"' in text) == (422, True)
+        assert ada.page.status_code == 422
+        assert 'id="text"' in text
         text = await ada.send(template | {"action": "test", "email": "me@example.org"})
         assert "me@example.org" in text.partition('class="toast"')[2]
         await ada.send(template | {"action": "save"})
@@ -103,9 +104,11 @@ async def test_suppressed_address_is_added_found_and_removed():
         ada = await sign_in()
         await ada.open("/console/suppressions/new")
         await ada.send({"email": "nobody"}, "/console/suppressions")
-        assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
+        assert ada.page.status_code == 422
+        assert 'aria-invalid="true"' in ada.page.text
         text = await ada.send({"email": "bob@example.org", "detail": "by phone"})
-        assert ("by phone" in text, "bob@" in text) == (True, False)
+        assert "by phone" in text
+        assert "bob@" not in text
         assert "by phone" in await ada.open("/console/suppressions?find=BOB%40example.org")
         await ada.send({"action": "remove"}, "/console/suppressions")
         assert "by phone" not in ada.page.text
@@ -116,7 +119,8 @@ async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
         ada = await sign_in()
         await ada.open("/console/webhooks/new")
         await ada.send({"url": "https://127.0.0.1/x"}, "/console/webhooks")
-        assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
+        assert ada.page.status_code == 422
+        assert 'aria-invalid="true"' in ada.page.text
         fields = {"url": "https://crm.example.org/x", "description": "CRM", "registration.confirmed": "1"}
         text = await ada.send(fields)
         assert "whsec_" in text

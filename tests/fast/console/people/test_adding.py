@@ -53,14 +53,14 @@ async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
         event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         await member.open(f"/console/events/{event}/add")
         await add_person(platform, member, event, {"arrangement": arrangement})
-        question = await member.client.post(
+        confirmation = await member.client.post(
             member.page.url.path, data=member.hidden_fields() | {"action": "cancel"}
         )
-        assert ("outside Veltrix" in question.text) == (arrangement == "paid_elsewhere")
+        assert ("outside Veltrix" in confirmation.text) == (arrangement == "paid_elsewhere")
 
 
 async def test_an_order_with_an_amount_due_is_not_called_free():
-    """A change to a dearer ticket costs the difference."""
+    """Changing to a more expensive ticket makes the difference due."""
     categories = [
         *PAID_EVENT["categories"],
         {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}},
@@ -112,7 +112,9 @@ async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
         assert (payment["paid_minor"], payment["due_minor"]) == (5000, 0)
         assert "Paid" in mail.text and "IBAN" not in mail.text
         entries = [
-            entry for fact in await harness.platform.ledger.facts(0, 0, 99) for entry in fact.fact.entries
+            entry
+            for fact in await harness.platform.ledger.facts(partition=0, after_seq=0, limit=99)
+            for entry in fact.fact.entries
         ]
         assert [(entry.kind, entry.amount_minor) for entry in entries] == [("payment", 5000)]
 
@@ -156,11 +158,11 @@ async def test_a_guest_who_has_paid_another_price_owes_nothing():
     """The entered amount becomes the ticket's price, but only with the arrangement "paid"."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**PAID_EVENT), await sign_in()
-        for arrangement, sums in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
+        for arrangement, total_and_paid in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
             assert 'name="price"' in await member.open(f"/console/events/{event}/add")
             fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
             payment = (await add_person(platform, member, event, fields))["payment"]
-            assert (payment["total_minor"], payment["paid_minor"]) == sums
+            assert (payment["total_minor"], payment["paid_minor"]) == total_and_paid
 
 
 async def create_course_with_first_day_cancelled(platform, categories):

@@ -202,17 +202,17 @@ async def test_approved_applicant_cannot_change_names_or_address():
             await platform.public.patch(link_path, json={"contact": {"name": "Ada King"}})
         ).status_code == 200
         await platform.organizer.post(f"/v1/registrations/{registration_id}/approve", json={})
-        second = ada["registration"]["seats"][1]["number"]
+        second_ticket = ada["registration"]["seats"][1]["number"]
         for change in (
             {"contact": {"name": "Eve"}},
-            {"seats": [{"number": second, "attendee": {"name": "Eve"}}]},
+            {"seats": [{"number": second_ticket, "attendee": {"name": "Eve"}}]},
         ):
             assert "organizer_must_change" in (await platform.public.patch(link_path, json=change)).text
-        moved = await platform.public.post(f"{link_path}/address", json={"email": "eve@example.org"})
-        assert "organizer_must_change" in moved.text
+        email_change = await platform.public.post(f"{link_path}/address", json={"email": "eve@example.org"})
+        assert "organizer_must_change" in email_change.text
         assert "Change e-mail address" not in (await platform.public.get(f"/r/{ada['link']}/details")).text
-        same = {"contact": {"name": "Ada King"}, "answers": {"why": "Sails"}}
-        assert (await platform.public.patch(link_path, json=same)).status_code == 200
+        answers_only_change = {"contact": {"name": "Ada King"}, "answers": {"why": "Sails"}}
+        assert (await platform.public.patch(link_path, json=answers_only_change)).status_code == 200
         corrected = {"contact": {"name": "Ada Byron"}}
         assert (
             await platform.organizer.patch(f"/v1/registrations/{registration_id}", json=corrected)
@@ -228,10 +228,13 @@ async def test_pages_show_approved_withdrawn_and_unanswered_applications():
         assert "Your application was approved." in (await platform.public.get(f"/r/{ada['link']}")).text
         assert "Application withdrawn" in (await platform.public.get(f"/r/{bob['link']}")).text
         page = await member.open(f"/console/events/{event}/guests")
-        assert ("Going 1" in page, "Not going 1" in page, "Everybody 1" in page) == (True, True, False)
+        assert "Going 1" in page
+        assert "Not going 1" in page
+        assert "Everybody 1" not in page
         await platform.organizer.post(f"/v1/events/{event}/cancel")
         page = await member.open(f"/console/events/{event}/guests")
-        assert ("1 application was not answered" in page, "seats left" in page) == (True, False)
+        assert "1 application was not answered" in page
+        assert "seats left" not in page
 
 
 async def test_an_application_form_offers_an_invoice_without_a_payment_heading():
@@ -239,7 +242,8 @@ async def test_an_application_form_offers_an_invoice_without_a_payment_heading()
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         form = await details(platform, await platform.open_event(**APPROVAL_EVENT))
-        assert ('name="invoice"' in form, "paying-title" in form) == (True, False)
+        assert 'name="invoice"' in form
+        assert "paying-title" not in form
 
 
 async def test_the_tickets_of_a_series_offer_no_approval():
@@ -250,4 +254,5 @@ async def test_the_tickets_of_a_series_offer_no_approval():
         assert "People apply for it" in await member.open(path)
         await create_weekly_series(platform, event=event)
         page = await member.open(path)
-        assert (member.page.status_code, "People apply for it" in page) == (200, False)
+        assert member.page.status_code == 200
+        assert "People apply for it" not in page

@@ -12,4 +12,5 @@ async def test_a_manager_of_one_event_previews_invitations():
         await manager.open(f"/console/events/{event}/invite")
         form = manager.hidden_fields() | {"addresses": "guest@example.org"}
         preview = await manager.client.post(f"/console/events/{event}/invite", data=form)
-        assert (preview.status_code, "guest@example.org" in preview.text) == (200, True)
+        assert preview.status_code == 200
+        assert "guest@example.org" in preview.text

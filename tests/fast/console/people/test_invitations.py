@@ -44,7 +44,8 @@ async def test_inviting_shows_who_gets_a_mail_first():
         listed = [(item["name"], item["companions"]) for item in await invitations(platform, event)]
         assert listed == [("Grace Hopper", 1), ("Ada Lovelace", 1)]
         invalid_response = await member.client.post(path, data=fields | {"companions": "many"})
-        assert (invalid_response.status_code, 'aria-invalid="true"' in invalid_response.text) == (422, True)
+        assert invalid_response.status_code == 422
+        assert 'aria-invalid="true"' in invalid_response.text
 
 
 async def test_invitation_list_filters_by_answer_and_lets_staff_remind_and_revoke():
@@ -56,11 +57,9 @@ async def test_invitation_list_filters_by_answer_and_lets_staff_remind_and_revok
         # The default registrant is Ada, so only Grace has not answered.
         await platform.register(event)
         page = await member.open(f"{path}?answer=none")
-        assert ("Grace Hopper" in page, "Ada Lovelace" in page, "Remind 1 person" in page) == (
-            True,
-            False,
-            True,
-        )
+        assert "Grace Hopper" in page
+        assert "Ada Lovelace" not in page
+        assert "Remind 1 person" in page
         csrf = {"csrf": member.hidden_fields()["csrf"]}
         assert "1 person gets an e-mail." in (await member.client.post(path, data=csrf)).text
         reminded = await member.client.post(path, data=csrf | {"sure": "yes"}, follow_redirects=True)
@@ -68,11 +67,9 @@ async def test_invitation_list_filters_by_answer_and_lets_staff_remind_and_revok
         assert "grace@example.org,none" in await member.open(f"{path}?format=csv")
         viewer_page = await (await sign_in(Role.VIEWER)).open(path)
         # Personal invitation links begin with /i/i1.
-        assert ("Grace Hopper" in viewer_page, "/i/i1" in viewer_page, "Remind 1" in viewer_page) == (
-            True,
-            False,
-            False,
-        )
+        assert "Grace Hopper" in viewer_page
+        assert "/i/i1" not in viewer_page
+        assert "Remind 1" not in viewer_page
         await member.open(path)
         await member.send({"revoke": "2", "who": "Grace Hopper"})
         assert member.confirmation.startswith("Withdraw the invitation of Grace Hopper?")
@@ -106,7 +103,8 @@ async def test_invite_form_is_replaced_by_notice_while_sale_is_closed():
         event, member = await platform.open_event(), await sign_in()
         await platform.organizer.post(f"/v1/events/{event}/close")
         page = await member.open(f"/console/events/{event}/invite")
-        assert ("Open the sale first" in page, "<textarea" in page) == (True, False)
+        assert "Open the sale first" in page
+        assert "<textarea" not in page
 
 
 async def test_invitation_list_shows_name_and_waitlist_status_from_registration():
@@ -120,4 +118,5 @@ async def test_invitation_list_shows_name_and_waitlist_status_from_registration(
         response = await platform.register(event, isa)
         assert "waitlisted" in response.text, response.text
         page = await (await sign_in()).open(f"/console/events/{event}/invitations")
-        assert ("Isa Four" in page, ">Waitlist<" in page) == (True, True)
+        assert "Isa Four" in page
+        assert ">Waitlist<" in page

@@ -242,17 +242,19 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
 
 async def test_every_audit_operation_and_history_fact_has_a_label():
     async with running_console() as (platform, _, sign_in):
-        recorded = {
+        audited_operations = {
             operation.name
             for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
             if operation.handler.__qualname__.startswith("AuditLog.wrap_operation")
         }
-        assert "createEvent" in recorded
+        assert "createEvent" in audited_operations
         for language in CONSOLE_LANGUAGES:
-            words = texts(language, "console")
-            assert recorded - words["changes"].keys() == set(), language
-            assert {kind for kind in FactKind if kind.startswith(("reg", "seat"))} <= words["happened"].keys()
+            labels = texts(language, "console")
+            assert audited_operations - labels["changes"].keys() == set(), language
+            assert {kind for kind in FactKind if kind.startswith(("reg", "seat"))} <= labels[
+                "happened"
+            ].keys()
         owner = await sign_in()
         event = await platform.open_event()
         text = await owner.open("/console/changes?by=key&operation=openEvent")
@@ -279,7 +281,8 @@ async def test_cancelling_needs_confirmation_that_counts_mail_recipients():
         await owner.open(path)
         form = owner.hidden_fields() | {"action": "cancel", "seat": "1"}
         confirmation = await owner.client.post(path, data=form)
-        assert (confirmation.status_code, 'href="' + path in confirmation.text) == (200, True)
+        assert confirmation.status_code == 200
+        assert 'href="' + path in confirmation.text
         assert "Cancel ticket" in await owner.open(path)
         await owner.send({"action": "cancel", "seat": "1"}, path)
         assert owner.confirmation.startswith("Cancel this ticket of Ada? 1 person gets an e-mail.")
@@ -304,14 +307,19 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
         page = await owner.open(path)
         assert 'name="incomplete" value="1" checked' in page
-        chosen = {"column.A": "name", "column.B": "email", "column.C": "answers.born", "column.D": "metadata"}
-        chosen |= {"category": "std", "incomplete": "1"}
-        await owner.send(chosen, path)
+        import_form = {
+            "column.A": "name",
+            "column.B": "email",
+            "column.C": "answers.born",
+            "column.D": "metadata",
+        }
+        import_form |= {"category": "std", "incomplete": "1"}
+        await owner.send(import_form, path)
         assert owner.page.status_code == 422
         assert 'id="dates" name="dates" aria-invalid="true"' in owner.page.text
-        page = await owner.send(chosen | {"dates": "month_first"}, path)
-        words = texts("en", "console")["jobs"]
-        assert words["mail"].format(count=1) in page
+        page = await owner.send(import_form | {"dates": "month_first"}, path)
+        labels = texts("en", "console")["jobs"]
+        assert labels["mail"].format(count=1) in page
         assert "House rules" in page or "Please answer this question." in page
         await owner.send({"action": "begin", "mail": ""})
         await wait_for_job_page(owner)
@@ -367,8 +375,10 @@ async def test_an_export_of_another_product_is_previewed():
         page = await owner.open(path)
         assert 'name="ticket.D.0"' in page
         assert 'value="pay_later" checked' in page
-        chosen = {f"column.{column['column']}": column["field"] for column in upload.json()["columns"]}
-        page = await owner.send(chosen | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
+        column_mapping = {
+            f"column.{column['column']}": column["field"] for column in upload.json()["columns"]
+        }
+        page = await owner.send(column_mapping | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
         assert all(text in page for text in ("Ina Berg", "Paid elsewhere $7.00", "Tom Wolf", "declined"))
         assert "again=cancelled" not in page
         assert "reserved for" not in page
@@ -462,8 +472,8 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
 
         filters = re.findall(r'<a href="(\?[^"]+)"[^>]*>([^<]+) (\d+)<', await owner.open(path))
         assert listed_names() == ["Ada", "Bo"]
-        people = {name: int(number) for _, name, number in filters}
-        assert people == {"Everybody": 2, "Unpaid": 1, "std": 1, "vip": 1, "Cancelled": 1}
+        count_by_filter = {name: int(number) for _, name, number in filters}
+        assert count_by_filter == {"Everybody": 2, "Unpaid": 1, "std": 1, "vip": 1, "Cancelled": 1}
         for query, name, number in filters:
             await owner.open(path + query.replace("&amp;", "&"))
             assert len(listed_names()) == int(number), name
@@ -480,18 +490,18 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
             for name in ("Ada", "Bo")
         ]
         owner, path = await sign_in(), f"/console/events/{event}/people"
-        for ticked, people in (({}, 2), ({f"chosen.{ids[0]}": "1"}, 1)):
+        for ticked, expected_count in (({}, 2), ({f"chosen.{ids[0]}": "1"}, 1)):
             await owner.open(path)
             await owner.send(ticked | {"action": "write"}, path)
             assert owner.page.url.path.endswith("/messages/new")
             await owner.open(path)
             await owner.send(ticked | {"action": "paid"}, path)
-            assert "/jobs/" in owner.page.url.path, "the preview, without choosing the action again"
+            assert "/jobs/" in owner.page.url.path, "the job's preview must open directly"
             job = (await platform.organizer.get(f"/v1/jobs/{owner.page.url.path.rpartition('/')[2]}")).json()
-            assert (job["order"]["action"], job["total"], job["begun"]) == ("confirm", people, False)
+            assert (job["order"]["action"], job["total"], job["begun"]) == ("confirm", expected_count, False)
             await owner.open(path)
             await owner.send(ticked | {"action": "download"}, path)
-            assert owner.page.content.startswith(b"PK"), "a workbook"
+            assert owner.page.content.startswith(b"PK"), "an Excel workbook is a ZIP file"
 
 
 async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actions():
@@ -653,7 +663,7 @@ async def test_correcting_email_invalidates_old_link_without_a_transfer():
         assert "Passed on" not in text
         assert (await platform.public.get(f"/v1/registrations/{order['link']}")).status_code == 410
         # The last recorded change must send the confirmation mail to the corrected address.
-        facts = await platform.ledger.facts(0, 0, 100)
+        facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
         (addressee,) = addressees(facts[-1].fact)
         assert (addressee.kind, addressee.recipient) == ("confirmed", facts[-1].fact.registration.person)
         again = await platform.register(event, person("Hildegard"))
@@ -688,7 +698,7 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
         text = await owner.open(re.search(r'href="([^"]+/actions\?action=end_tickets)"', text)[1])
         assert f"/console/events/{event}/tickets/rust/end" in text
         assert 'name="action"' not in text.partition('class="dialog')[2], (
-            "cancelling registrations is another matter"
+            "the dialog must not offer to cancel whole orders"
         )
         text = await owner.open(f"/console/events/{event}/tickets/rust/end")
         assert "1 order has it" in text
@@ -742,7 +752,7 @@ async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
         registration_id = (await platform.register(event)).json()["registration"]["id"]
         await record_mail_notices(platform)
         # Act as the mail worker: claim the queued mails, and mark each as covered by a combined mail.
-        for claim in await platform.notices.claim(10**15, 9, 1000):
+        for claim in await platform.notices.claim(now_ms=10**15, limit=9, lease_ms=1000):
             result = Result(claim.notice.id, claim.fence, NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, at_ms=10)
             await platform.notices.finish([result])
         text = await owner.open(f"/console/events/{event}/people/{registration_id}")

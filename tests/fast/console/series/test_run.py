@@ -98,10 +98,13 @@ async def test_url_of_the_first_date_and_the_poster_lead_to_the_series_page():
             )
         for path in ("/e/acme/tempest?n.std=2", "/e/acme/tempest-2031-03-25", f"/e/{events[0]}"):
             assert (await platform.public.get(path)).status_code == 200
-        share, code = f"/console/series/{series}/share", f"/console/events/{events[0]}/qr-code?dates=all"
-        assert share in await browser.open(f"/console/events/{events[1]}/share")
-        assert code in await browser.open(share)
-        poster = text_of(pages_of(await browser.client.get(f"{code}&format=pdf"))[0])
+        share_path, qr_code_path = (
+            f"/console/series/{series}/share",
+            f"/console/events/{events[0]}/qr-code?dates=all",
+        )
+        assert share_path in await browser.open(f"/console/events/{events[1]}/share")
+        assert qr_code_path in await browser.open(share_path)
+        poster = text_of(pages_of(await browser.client.get(f"{qr_code_path}&format=pdf"))[0])
         assert all(part in poster for part in ("/series/acme/", "March", "April"))
 
 
@@ -113,20 +116,22 @@ async def create_moved_sale(platform, paid_by):
     )
     body = {"scan_id": "sale", "seats": [{"category": "std"}], "name": "Caller", "paid_by": paid_by}
     box_office = platform.client(await platform.new_key("door"))
-    old = (await box_office.post(f"/v1/events/{events[0]}/door-sales", json=body)).json()["registration"]
-    moved = await platform.organizer.post(f"/v1/registrations/{old}/other-dates", json={"event": events[1]})
-    new = moved.raise_for_status().json()["registration"]
-    return f"/events/{events[0]}/people/{old}", f"/events/{events[1]}/people/{new}"
+    old_id = (await box_office.post(f"/v1/events/{events[0]}/door-sales", json=body)).json()["registration"]
+    moved = await platform.organizer.post(
+        f"/v1/registrations/{old_id}/other-dates", json={"event": events[1]}
+    )
+    new_id = moved.raise_for_status().json()["registration"]
+    return f"/events/{events[0]}/people/{old_id}", f"/events/{events[1]}/people/{new_id}"
 
 
 @pytest.mark.parametrize("paid_by", [None, "at_door"])
 async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
     """A sale that was paid for the original date cannot be undone on the new one."""
     async with running_console() as (platform, _, _):
-        _, new = await create_moved_sale(platform, paid_by)
+        _, new_path = await create_moved_sale(platform, paid_by)
         box_office, path = (
             platform.client(await platform.new_key("door")),
-            "/v1" + new.replace("people", "door-sales"),
+            "/v1" + new_path.replace("people", "door-sales"),
         )
         assert len((await box_office.get(path)).json()["codes"]) == 1
         await box_office.post(f"{path}/undo", json={"scan_id": "undo"})
@@ -135,12 +140,12 @@ async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
 
 async def test_buyer_without_email_is_erased_from_both_dates_of_a_moved_sale():
     async with running_console() as (platform, _, sign_in):
-        browser, (old, new) = await sign_in(), await create_moved_sale(platform, None)
-        page = await browser.open(f"/console{new}")
+        browser, (old_path, new_path) = await sign_in(), await create_moved_sale(platform, None)
+        page = await browser.open(f"/console{new_path}")
         assert "Caller" in page
         assert not any(part in page for part in ("new?registrations", 'value="tickets"', 'value="remind"'))
-        assert "Erased person" in await browser.send({"action": "erase"}, f"/console{new}")
-        for path in (old, new):
+        assert "Erased person" in await browser.send({"action": "erase"}, f"/console{new_path}")
+        for path in (old_path, new_path):
             assert "Caller" not in await browser.open(f"/console{path}")
 
 

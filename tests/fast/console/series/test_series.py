@@ -59,12 +59,17 @@ async def test_series_is_created_after_previewing_its_dates():
         assert ">4 dates</h2>" in await ada.send(form_defaults(ada) | weekly)
         with_added_date = weekly | tick_all_dates(ada) | {"add": "2031-03-30T11:00", "step": "save"}
         assert 'name="on.2031-03-30T11:00"' in await ada.send(with_added_date), (
-            "adding a date shows them first"
+            "adding a date must show the preview again"
         )
-        code = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"][0]["id"]
-        options = weekly | {f"code.{code}": "CLAY", "people": "5", "on.2031-03-25T19:00": "", "step": "save"}
-        fewer = await ada.send(tick_all_dates(ada) | options | {"count": "3"})
-        assert ">3 dates</h2>" in fewer, "the rule has changed since"
+        code_id = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"][0]["id"]
+        options = weekly | {
+            f"code.{code_id}": "CLAY",
+            "people": "5",
+            "on.2031-03-25T19:00": "",
+            "step": "save",
+        }
+        second_preview = await ada.send(tick_all_dates(ada) | options | {"count": "3"})
+        assert ">3 dates</h2>" in second_preview, "a changed rule must be previewed again"
         final_form = tick_all_dates(ada) | options | {"count": "3"}
         text = await ada.send(final_form)
         series = ada.page.url.path.rpartition("/")[2]
@@ -178,7 +183,8 @@ async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
         second = (await dates(platform, series))[1]["event"]
         await platform.register(second)
         page = await ada.open(f"/console/series/{series}")
-        assert ("Every Tuesday" in page, "19:00 to 21:00" in page) == (True, True)
+        assert "Every Tuesday" in page
+        assert "19:00 to 21:00" in page
         assert f'href="/console/events/{second}"' in page
         # One of the date's three seats is booked.
         assert "1 of 3" in page
@@ -189,8 +195,8 @@ async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
         for query in ("month=0000-01", "from=2031-03-01", "when=x"):  # obsolete or malformed queries
             assert second in await ada.open(f"/console/series/{series}?{query}"), query
         wall_clock.move_to(round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000))
-        later = await sign_in(Role.MANAGER)
-        assert second in await later.open(f"/console/series/{series}"), (
+        manager = await sign_in(Role.MANAGER)
+        assert second in await manager.open(f"/console/series/{series}"), (
             "when it is over, all dates are listed"
         )
 
@@ -203,7 +209,8 @@ async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
         page = await ada.open(f"/console/events/{event}")
-        assert ("Cancel event" in page, "Cancel this date" in page) == (False, True)
+        assert "Cancel event" not in page
+        assert "Cancel this date" in page
         await platform.register(event)
         result_page = await ada.send({"action": "cancel"})
         assert "This date is cancelled." in result_page
@@ -212,12 +219,15 @@ async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
             "open",
             "open",
         ]
-        assert ("The other dates stay." in ada.confirmation, "of 3" in result_page) == (True, False)
+        assert "The other dates stay." in ada.confirmation
+        assert "of 3" not in result_page
         assert ">2 dates</h2>" in await ada.open(f"/console/series/{series}/calendar")
         page = await ada.open(f"/console/series/{series}")
-        assert ("1 of 3" in page, ">Cancelled<" in page) == (False, True)
+        assert "1 of 3" not in page
+        assert ">Cancelled<" in page
         listed = (await ada.open("/console")).replace("\xa0", " ")
-        assert ("next on 25 March" in listed, ">2 dates<" in listed) == (True, True)
+        assert "next on 25 March" in listed
+        assert ">2 dates<" in listed
 
 
 async def test_calendar_form_excludes_date_and_keeps_unsupported_rule():
@@ -391,7 +401,9 @@ async def test_all_drafts_of_a_series_open_at_once():
         assert ada.page.url.path == f"/console/events/{event}/opening"
         assert "3 dates go on sale" in ada.page.text
         answers = SELLER | {"tax": "included", "returning": "no", f"also.{occurrences[3]['event']}": "1"}
-        assert re.search(r'name="also[^>]* checked', await ada.send(answers)), "the rate is missing"
+        assert re.search(r'name="also[^>]* checked', await ada.send(answers)), (
+            "the form must keep the ticked date when it asks for the missing VAT rate"
+        )
         assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no further step is needed"
         await wait_for_series(platform, series)
         # `by_hand` marks a date that was edited individually.
@@ -453,7 +465,8 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
             await generator.reconcile(await generator.store.find("acme", series))
         ((_, mail),) = mails(platform)
         text = mail.get_body(("plain",)).get_content()
-        assert (mail["subject"], f"/console/series/{series}" in text) == ("Low bookings: Pottery", True)
+        assert mail["subject"] == "Low bookings: Pottery"
+        assert f"/console/series/{series}" in text
         # The first date is always listed. Whether the third is within four days depends on the time of day.
         assert text.count("19:00") == 1 + (await dates(platform, series))[2]["too_few"]
 
@@ -520,7 +533,9 @@ async def test_restricted_member_keeps_dates_of_dissolved_series():
         restricted_member = await sign_in(Role.MANAGER, events=(series,))
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 204
         listed = await restricted_member.open("/console")
-        assert (event in listed, last in listed, other in listed) == (True, True, False)
+        assert event in listed
+        assert last in listed
+        assert other not in listed
         for member in (restricted_member, await sign_in()):
             for page in ("", "/tickets"):
                 assert "/console/series/" not in await member.open(f"/console/events/{last}{page}")
@@ -578,9 +593,11 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
         page = await ada.send({"action": "card", "visits": "10", "months": "12", "price": "90"})
         assert "The pass is on sale" in page
         assert "€90 for 10 visits (Standard)" in page
-        sale = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
-        registration = (await platform.register(sale, person(category="visits-10"))).json()["registration"]
-        path = f"/console/events/{sale}/people/{registration['id']}"
+        pass_event = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
+        registration = (await platform.register(pass_event, person(category="visits-10"))).json()[
+            "registration"
+        ]
+        path = f"/console/events/{pass_event}/people/{registration['id']}"
         assert "10 of 10 visits are left." in await ada.open(path)
         page = await ada.send({"action": "card", "visits": "12", "until": "2031-06-30"})
         assert "12 of 12 visits are left. Valid until 30 June 2031." in page.replace("\xa0", " ")
@@ -620,7 +637,8 @@ async def test_pass_is_not_called_on_sale_while_all_dates_are_drafts():
         await ada.open(f"/console/series/{series}/options/passes")
         offer = {"action": "card", "visits": "10", "months": "12", "price": "0"}
         page = await ada.send(offer, f"/console/series/{series}")
-        assert ("The pass is saved" in page, "is on sale" in page) == (True, False)
+        assert "The pass is saved" in page
+        assert "is on sale" not in page
 
 
 async def test_a_date_says_where_online_payments_for_it_may_be_listed():
@@ -629,7 +647,8 @@ async def test_a_date_says_where_online_payments_for_it_may_be_listed():
         ada = await sign_in()
         event = await open_pottery_event(platform)
         page = await ada.open(f"/console/events/{event}/payments/online")
-        assert ("Nothing was paid" in page, "first of them" in page) == (False, False)
+        assert "Nothing was paid" not in page
+        assert "first of them" not in page
         response = await platform.organizer.post(
             "/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         )
@@ -652,7 +671,8 @@ async def test_change_confirmation_can_include_all_later_dates():
         form = form_defaults(ada) | fields | {"sure": "move_event"}
         preview = await ada.client.post(f"/console/events/{event}/settings/venue", data=form)
         assert changed_fields(preview.text) == {"Venue": ("–", "Quay 12")}
-        assert ("3 dates will change" in preview.text, "1 of 3" in preview.text) == (True, True)
+        assert "3 dates will change" in preview.text
+        assert "1 of 3" in preview.text
         page = await ada.send(fields)
         assert "Tickets booked for these dates: 1." in ada.confirmation
         assert ("mail" in ada.confirmation, ada.page.url.path) == (True, f"/console/series/{series}"), page
@@ -712,10 +732,10 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
 
 async def test_change_preview_names_ticket_type_whose_capacity_changes():
     async with running_console() as (platform, _, sign_in):
-        kinds = [{"key": key, "title": key.title(), "pools": [key]} for key in ("seat", "wine")]
-        pools = [{"key": kind["key"], "capacity": 5} for kind in kinds]
+        ticket_types = [{"key": key, "title": key.title(), "pools": [key]} for key in ("seat", "wine")]
+        pools = [{"key": ticket_type["key"], "capacity": 5} for ticket_type in ticket_types]
         event = await platform.open_event(
-            starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", categories=kinds, pools=pools
+            starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", categories=ticket_types, pools=pools
         )
         series = await create_weekly_series(platform, event=event)
         larger_pools = [pools[0], pools[1] | {"capacity": 6}]

@@ -99,8 +99,8 @@ async def test_person_has_one_row_with_all_dates_and_amount_due():
 
 
 async def test_money_tab_marks_a_cancelled_date_instead_of_counting_its_tickets():
-    async with running_console() as (platform, _, browser):
-        ada, (series, events) = await browser(), await create_pottery_series(platform, **PRICED)
+    async with running_console() as (platform, _, sign_in):
+        ada, (series, events) = await sign_in(), await create_pottery_series(platform, **PRICED)
         for event in events[:2]:
             assert (await platform.register(event, person("Bo") | {"payment": "at_door"})).is_success
         await platform.organizer.post(f"/v1/events/{events[1]}/cancel")
@@ -132,8 +132,8 @@ async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date()
         # `add=b` would add a batch of single-use codes.
         assert "add=b" not in await ada.open(path)
         await ada.open(f"{path}?edit=t-std")
-        price = re.search(r'name="([^"]*price)"', ada.page.text)[1]
-        assert "Saved." in await ada.send({price: "30"})
+        price_field = re.search(r'name="([^"]*price)"', ada.page.text)[1]
+        assert "Saved." in await ada.send({price_field: "30"})
         await wait_for_series(platform, series)
         for event in events:
             (saved,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
@@ -186,7 +186,7 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
 
 
 async def test_a_new_course_has_one_price_and_asks_for_its_days():
-    """Single dates have fields only once somebody edits them."""
+    """The fields for individual dates stay hidden until a date is added."""
     async with running_console() as (_, _, sign_in):
         ada = await sign_in()
         assert "Price for the whole course" not in await ada.open("/console/events/new")

@@ -50,7 +50,7 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
         ]
         assert new["windows"][0]["opens_at"] == "2031-01-31T08:00:00.000Z"
         assert new["check_in_lists"][0]["opens_at"] == "2031-04-10T16:00:00.000Z", (
-            "summer time begins between"
+            "daylight saving time starts between the two dates"
         )
         unchanged = ("categories", "pools", "form", "passing_on")
         assert [new[name] for name in unchanged] == [old[name] for name in unchanged]

@@ -164,15 +164,15 @@ async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
         series = member.page.url.path.rpartition("/")[2]
         await wait_for_series(platform, series)
         page = await member.open(f"/console/series/{series}")
-        opening = unescape(re.search(r'href="([^"]+what=open[^"]+)"', page)[1])
-        seller = f"/console/legal?back=/console/events/{series}"
-        assert seller in await member.open(opening)
-        await member.open(seller)
+        opening_path = unescape(re.search(r'href="([^"]+what=open[^"]+)"', page)[1])
+        seller_path = f"/console/legal?back=/console/events/{series}"
+        assert seller_path in await member.open(opening_path)
+        await member.open(seller_path)
         await member.send(
-            dict.fromkeys(("name", "address", "imprint", "privacy", "terms"), "Harbour"), seller
+            dict.fromkeys(("name", "address", "imprint", "privacy", "terms"), "Harbour"), seller_path
         )
         assert member.page.url.path == f"/console/series/{series}"
-        await member.open(opening)
+        await member.open(opening_path)
         await member.send({})
         await asyncio.sleep(10)
         assert {date["status"] for date in await dates(platform, series)} == {"open"}
@@ -191,23 +191,25 @@ async def test_tours_begin_on_their_first_weekday_and_are_one_choice_of_times():
 
 
 async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
-    """A new message goes to all upcoming dates, and a new link for helpers is valid on all."""
+    """By default, new messages go to all upcoming dates, and new helper links cover all dates."""
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         event = await create_and_open(platform, member, TOURS)
-        base = f"/console/series/{event['series']}"
+        series_path = f"/console/series/{event['series']}"
         for name, slot in (("Early", "at-1100/1"), ("Late", "at-1400/1")):
             await platform.register(
                 event["id"], person(name) | {"seats": [{"category": "ticket", "slot": slot}]}
             )
-        people = await member.open(f"{base}/attendees?slot=at-1400")
+        people = await member.open(f"{series_path}/attendees?slot=at-1400")
         assert ">Late<" in people and ">Early<" not in people
-        new = re.search(r'href="([^"]+/messages/new[^"]+)"', await member.open(f"{base}/messages"))[1]
-        fields = form_of(await member.open(new))
+        new_message_path = re.search(
+            r'href="([^"]+/messages/new[^"]+)"', await member.open(f"{series_path}/messages")
+        )[1]
+        fields = form_of(await member.open(new_message_path))
         assert fields["dates"] == "upcoming"
         await member.send(fields | {"subject.en": "Umbrellas", "action": "draft"})
-        assert "Umbrellas" in await member.open(f"{base}/messages")
-        link = re.search(r'href="([^"]+show=link[^"]+)"', await member.open(f"{base}/door"))[1]
+        assert "Umbrellas" in await member.open(f"{series_path}/messages")
+        link = re.search(r'href="([^"]+show=link[^"]+)"', await member.open(f"{series_path}/door"))[1]
         assert form_of(await member.open(unescape(link)))["all_dates"]
 
 

@@ -22,4 +22,5 @@ async def test_too_much_text_is_refused_with_advice():
         response = await platform.organizer.patch(
             f"/v1/events/{await platform.open_event()}", json={"description": description}
         )
-        assert (response.status_code, "all languages count together" in response.text) == (413, True)
+        assert response.status_code == 413
+        assert "all languages count together" in response.text

@@ -238,6 +238,7 @@ async def test_free_event_opens_despite_mail_warning():
         ).json()["id"]
         with patch.object(MailStates, "of", AsyncMock(return_value=MailState.NOT_SET_UP)):
             page = await ada.open(f"/console/events/{event}")
-            assert (page.count("Nobody gets tickets"), "Ready to open" in page) == (1, True)
+            assert page.count("Nobody gets tickets") == 1
+            assert "Ready to open" in page
             await ada.send({}, f"/console/events/{event}/opening")
         assert ada.page.url.query == b"done=event_open"

@@ -145,17 +145,15 @@ async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
         event = await platform.open_event(**FULL_EVENT)
         ada = await sign_in()
 
-        async def times():
-            """Return the bank transfer cutoff in days, and the minutes to pay online at checkout and after
-            waiting.
-            """
+        async def payment_deadlines():
+            """Return the transfer cutoff in days, and the minutes to pay for new and waitlisted orders."""
             payment = (await read_event(platform, event))["payment"]
             return payment["transfer"]["ends_days"], *payment["online"].values()
 
         await save_dialog(ada, event, "methods", {"online": "1"})
         await save_dialog(ada, event, "transfer", {"ends_days": "5"})
         text = await save_dialog(ada, event, "holds", {"minutes": "17", "waitlist_minutes": "120"})
-        assert await times() == (5, 17, 120)
+        assert await payment_deadlines() == (5, 17, 120)
         assert "17 minutes for online payments" in text and "Offered until 5 days before" in text
         assert form_of(await ada.open(f"/console/events/{event}/settings/holds"))["minutes"] == "17"
         for part, name, value in (
@@ -166,7 +164,7 @@ async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
             assert invalid_fields(await save_dialog(ada, event, part, {name: value})) == [name]
         await save_dialog(ada, event, "transfer", {"ends_days": ""})
         await save_dialog(ada, event, "holds", {"minutes": "", "waitlist_minutes": " "})
-        assert await times() == (0, 30, 1440)
+        assert await payment_deadlines() == (0, 30, 1440)
 
 
 async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ended():
@@ -241,7 +239,8 @@ async def test_refund_steps_appear_one_by_one():
         assert "Buyers will read" in page
         assert (await read_event(platform, event))["refund_steps"] == []
         page = await ada.send(form_of(page) | {"back.1.percent": "100"})
-        assert (ada.page.status_code, 'class="error"' in page) == (422, True)
+        assert ada.page.status_code == 422
+        assert 'class="error"' in page
         page = await ada.send(form_of(page) | {"back.1.percent": "50"})
         assert "Full refund until 14 days before, 50% refund until the start" in page
         assert form_of(await ada.open(f"/console/events/{event}/settings/refunds"))["terms"] == ""
@@ -315,9 +314,9 @@ async def test_concurrent_edits_are_merged_and_conflicts_show_both_values():
         ada, bo = await sign_in(), await sign_in()
         await ada.open(f"{path}/details")
         await bo.open(f"{path}/details")
-        opened = await legacy_form_fields(platform, event)
-        await ada.send(opened | {"venue": "Town hall", "title": "Fest"}, path)
-        await bo.send(opened | {"description": "Come!"}, path)
+        initial_fields = await legacy_form_fields(platform, event)
+        await ada.send(initial_fields | {"venue": "Town hall", "title": "Fest"}, path)
+        await bo.send(initial_fields | {"description": "Come!"}, path)
         assert bo.page.url.query == b"done=merged"
         current = await read_event(platform, event)
         assert [
