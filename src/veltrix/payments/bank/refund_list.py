@@ -228,10 +228,7 @@ class BankRefundList:
         with suppress(Unavailable):
             result = await self._people.find(PeopleQuery(criteria, limit=limit))
             if result.complete and result.total <= limit:
-                loaded = [
-                    await self._queries.registration(registration_id)
-                    for registration_id in result.registrations
-                ]
+                loaded = [await self._queries.registration(key) for key in result.registrations]
                 return [
                     order for order in loaded if order and order.arrival > after and criteria.matches(order)
                 ]

@@ -172,13 +172,13 @@ class Purchases:
         self, record: Record[PaymentRecord], registrations: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
-        recorded, shares = [], record.value.dates | record.value.transferred
+        recorded, dates = [], record.value.dates | record.value.transferred
         for registration in (*registrations, *await self.transferred_of(record.value)):
             is_announced = record.value.one_mail and registration.id not in record.value.transferred
-            amount_minor = shares.get(registration.id, 0)
+            amount_minor = dates.get(registration.id, 0)
             if registration.id == record.value.registration:
                 # The main registration gets whatever the other shares leave.
-                amount_minor = paid_minor - sum(shares.values()) + amount_minor
+                amount_minor = paid_minor - sum(dates.values()) + amount_minor
             command = RecordPayment(
                 registration.id,
                 registration.person,
@@ -198,7 +198,7 @@ class Purchases:
             if decided is None:
                 return None
             recorded.append(RecordedPaymentResult(registration, amount_minor, decided))
-        if shares:
+        if dates:
             await self.dates.settle_after_payment(registrations[0], [share.decided for share in recorded])
         if record.value.one_mail:
             await self._send_paid_mail(record, recorded)

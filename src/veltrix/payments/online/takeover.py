@@ -167,22 +167,18 @@ class PaymentTakeover:
         await self._store.comparisons.remove(record.document.organizer, record.id)
         return None
 
-    async def _compare(self, organizer: str, account: StoredProviderAccount, comparison: Comparison) -> str:
+    async def _compare(self, organizer: str, account: StoredProviderAccount, value: Comparison) -> str:
         """Import what is missing from one page of payments, and return the next cursor ("" at the end)."""
         provider = self._payments.accounts.providers[account.provider]
         await self._payments.wait_for_throttle(organizer)
-        page = await provider.payments(
-            account.credentials, comparison.since_ms, comparison.until_ms, comparison.after
-        )
+        page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
         for provider_payment in page.items:
             if not provider_payment.payment.startswith(PAYMENT):
                 continue  # another shop uses the same provider account
             if (
                 record := await find_payment_record(self._payments.records, organizer, provider_payment)
             ) is None:
-                await self._take_over_unknown(
-                    organizer, account, provider_payment, is_late=comparison.is_complete
-                )
+                await self._take_over_unknown(organizer, account, provider_payment, is_late=value.is_complete)
             elif await self._differs(record, provider_payment):
                 await self._take_over(record)
             self.counts["payments"] += 1
