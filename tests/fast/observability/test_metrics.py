@@ -38,8 +38,8 @@ from veltrix.observability.reference import reference
 
 def test_metrics_page_matches_the_catalogue():
     metrics = Metrics()
-    metrics.answered("/v1/events", "GET", 200, 0.1)
-    metrics.progress(0, 1, 2)
+    metrics.answered("/v1/events", "GET", status=200, seconds=0.1)
+    metrics.progress(partition=0, next_offset=1, log_end=2)
     metrics.kafka_client("log-append", CLIENT)
     page, _ = metrics.page()
     exposed = {family.name: family for family in parse_text(page.decode())}
@@ -138,14 +138,14 @@ def test_the_format_follows_the_accept_header():
 def populated_metrics():
     """Return metrics with unusual labels and extreme values."""
     metrics = Metrics("1.2.3", "registration")
-    metrics.answered('/v1/"odd"\\{x}\n', "GET", 200, 0.01)
-    metrics.answered("/v1/events", "POST", 503, 123.0)
+    metrics.answered('/v1/"odd"\\{x}\n', "GET", status=200, seconds=0.01)
+    metrics.answered("/v1/events", "POST", status=503, seconds=123.0)
     metrics.progress(3, 2**40, 2**41)
-    metrics.oldest_undecided(3, 1e-9)
+    metrics.oldest_undecided(partition=3, seconds=1e-9)
     metrics.kafka_client("log-append", CLIENT)
     metrics.line(0, 0, float("inf"))
     metrics.line(1, 0, float("nan"))
-    metrics.batch(0, 1_000_000, 0.0, 0.1, 99.0)
+    metrics.batch(partition=0, size=1_000_000, load_s=0.0, decide_s=0.1, commit_s=99.0)
     return metrics
 
 
@@ -229,11 +229,11 @@ def test_callback_gauge_is_read_on_each_scrape():
 def test_released_partition_is_removed_from_the_page():
     metrics = Metrics()
     for partition in (0, 1):
-        metrics.owned(partition, True)
-        metrics.progress(partition, 1, 2)
-        metrics.oldest_undecided(partition, 0.5)
-        metrics.unpublished(partition, 1)
-    metrics.owned(0, False)
+        metrics.owned(partition=partition, owned=True)
+        metrics.progress(partition=partition, next_offset=1, log_end=2)
+        metrics.oldest_undecided(partition=partition, seconds=0.5)
+        metrics.unpublished(partition, facts=1)
+    metrics.owned(partition=0, owned=False)
     remaining = {labels for name, labels in samples(metrics) if "partition" in dict(labels)}
     assert remaining == {(("partition", "1"),)}
 
@@ -277,7 +277,7 @@ def test_failing_callback_keeps_its_last_value():
             raise KeyError("started")
         return {"started": True}
 
-    metrics.bound("things", read, 10)
+    metrics.bound("things", read, maximum=10)
     metrics.readiness(checks)
     assert value(metrics, "veltrix_bound_used", bound="things") == 3
     closed[0] = True
@@ -357,8 +357,8 @@ def test_registration_service_reports_hot_events_without_outcomes():
 def test_failure_series_start_at_zero_on_first_use():
     """Prometheus sees no increase in a series that starts at 1."""
     metrics = Metrics()
-    metrics.answered("/v1/events", "POST", 201, 0.01)
-    metrics.attempted("webhook", "accepted", 0.1)
+    metrics.answered("/v1/events", "POST", status=201, seconds=0.01)
+    metrics.attempted("webhook", "accepted", seconds=0.1)
     assert value(metrics, "veltrix_http_requests_total", route="/v1/events", method="POST", status="5xx") == 0
     assert value(metrics, "veltrix_notice_attempts_total", channel="webhook", outcome="unknown") == 0
 

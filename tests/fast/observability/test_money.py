@@ -139,7 +139,8 @@ async def test_a_healthy_shop_has_no_problems():
         assert webhooks == [1, 3]
         assert await shop.value("provider_requests_total", provider="stripe", outcome="ok") > 3
         assert await shop.value("journal_checks_total", outcome="balanced") >= 2
-        assert (await shop.top(), await shop.doctor()) == ([], {})
+        assert await shop.top() == []
+        assert await shop.doctor() == {}
         shop.advance_clock(limits.STALLED_AFTER_S + 30)
         await shop.until_value(0, "oldest_due_seconds", kind="payment")
 
@@ -315,7 +316,7 @@ def test_every_counter_starts_at_zero():
 def test_store_gauges_are_not_summed_across_processes_but_counters_are():
     processes = {"first": Metrics(), "second": Metrics()}
     for metrics in processes.values():
-        metrics.oldest_due("job", 100)
+        metrics.oldest_due("job", seconds=100)
         metrics.refunds_unresolved({"days": 2})
         metrics.gauge("journal_lag", 70)
         metrics.gauge("webhooks_refusing", 1)

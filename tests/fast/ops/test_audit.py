@@ -23,14 +23,14 @@ from veltrix.ports.errors import Mismatch
 class SnapshotTrackingLedger:
     """A ledger wrapper that records whether its snapshot is still open."""
 
-    def __init__(self, ledger: MemoryLedger, added: int) -> None:
+    def __init__(self, ledger: MemoryLedger, extra_columns: int) -> None:
         self.ledger = ledger
-        self.added = added
+        self.added = extra_columns
         self.read = False
         self.open = False
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
-        """Yield the ledger's rows, with `added` extra columns to provoke a mismatch."""
+        """Yield the ledger's rows, padded with `extra_columns` to provoke a mismatch."""
         self.read = self.open = True
         try:
             async for table, row in self.ledger.rows():

@@ -32,7 +32,11 @@ async def replay_across_logs(recorded, lengths):
         state.generation, state.next_offset = generation, head.next_offset
         for offset, step in zip(range(length), steps, strict=False):
             log._records[partition].append(LogRecord(offset, step.append_ms, step.record.encode("latin-1")))
-            entries = read_entries(await renumbered(log).read(partition, state.next_offset, 1, 0))
+            entries = read_entries(
+                await renumbered(log).read(
+                    partition=partition, offset=state.next_offset, max_records=1, wait_s=0
+                )
+            )
             await ledger.commit(decide_batch(state, entries, TERM, {}).changes)
     return renumbered(log), ledger
 

@@ -112,4 +112,5 @@ async def test_without_their_master_key_records_are_reported_as_unchecked():
         await register_with_records_under_an_old_key(platform)
         for signer in (None, Signer(b"x" * 32)):
             report = await replace(vault_audit(platform), signer=signer).run()
-            assert (report.decrypted, "master key" in report.records_skipped) == (1, True)
+            assert report.decrypted == 1
+            assert "master key" in report.records_skipped

@@ -30,16 +30,18 @@ async def test_logo_limit_evicts_the_oldest_unused_images():
     The first is in use as the logo, so the second and third are evicted.
     """
     async with running_platform() as platform:
-        names = []
+        image_ids = []
         for width in range(1, limits.LOGOS_PER_ORGANIZER_MAX + 3):
             response = await platform.organizer.post(
                 "/v1/images", content=image("PNG", (width, 9)), headers={"content-type": "image/png"}
             )
-            names.append(response.json()["id"])
+            image_ids.append(response.json()["id"])
             if width == 1:
-                await platform.organizer.put("/v1/branding", json={"logo": names[0]})
-        statuses = [(await platform.public.get(f"/images/acme/{name}")).status_code for name in names]
-        assert statuses == [200, 404, 404, *[200] * (len(names) - 3)]
+                await platform.organizer.put("/v1/branding", json={"logo": image_ids[0]})
+        statuses = [
+            (await platform.public.get(f"/images/acme/{image_id}")).status_code for image_id in image_ids
+        ]
+        assert statuses == [200, 404, 404, *[200] * (len(image_ids) - 3)]
 
 
 async def test_public_pages_show_escaped_branding_with_event_overrides():
@@ -63,7 +65,8 @@ async def test_public_pages_show_escaped_branding_with_event_overrides():
             assert 'href="https://www.example.org/imprint?a=1&amp;b=2"' in page
             assert "<b>Söhne" not in page
         failed = await platform.public.post(f"/r/{link}/cancel", data={"key": "short"})
-        assert (failed.status_code, "/colours/ffee00.css" in failed.text) == (400, True)
+        assert failed.status_code == 400
+        assert "/colours/ffee00.css" in failed.text
         await platform.organizer.put(f"/v1/events/{event}/branding", json={"colour": "#aa0000"})
         page = (await platform.public.get(f"/e/{event}")).text
         assert "/colours/aa0000.css" in page

@@ -32,7 +32,8 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
         assert (await platform.organizer.get(LEGAL_TEXTS_PATH)).json() == texts
         page = (await platform.public.get("/legal/acme/imprint")).text
         assert "<h2>Us</h2>" in page
-        assert ("<b>Pottery</b>" in page, "<script>x" in page) == (True, False)
+        assert "<b>Pottery</b>" in page
+        assert "<script>x" not in page
         assert 'href="/legal/acme/imprint"' in (await platform.public.get(f"/e/{event}")).text
         await platform.register(event, person())
         await until(harness.files)

@@ -1,6 +1,6 @@
 """Tests of response parsing and connection reuse in `Exchange`, the minimal HTTP/1.1 client for webhooks.
 
-A local server sends canned bytes. The second argument of `send` is a timeout in seconds.
+A local server sends canned bytes.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from tests.support.platform import until
 from veltrix.domain import limits
 from veltrix.outbound.exchange import ClientResponse, Exchange, NoResponse
 
+TIMEOUT_S = 15.0
 REQUEST = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}"
 
 
@@ -61,13 +62,15 @@ async def connected(*responses: bytes, then_close: bool = False):
 )  # fmt: skip
 async def test_valid_responses_are_parsed(response, status, beginning, reusable):
     async with connected(response) as exchange:
-        assert await exchange.send(REQUEST, 15.0) == ClientResponse(status, retry_after=None, body=beginning)
+        assert await exchange.send(REQUEST, TIMEOUT_S) == ClientResponse(
+            status, retry_after=None, body=beginning
+        )
         assert exchange.reusable is reusable
 
 
 async def test_a_body_without_a_length_ends_with_its_connection():
     async with connected(b"HTTP/1.1 500 Oops\r\n\r\nbecause", then_close=True) as exchange:
-        assert await exchange.send(REQUEST, 15.0) == ClientResponse(
+        assert await exchange.send(REQUEST, TIMEOUT_S) == ClientResponse(
             status=500, retry_after=None, body=b"because"
         )
         assert not exchange.reusable
@@ -77,7 +80,7 @@ async def test_one_connection_serves_consecutive_requests():
     responses = [b"HTTP/1.1 %d X\r\ncontent-length: 1\r\n\r\n%d" % (200 + n, n) for n in range(4)]
     async with connected(*responses) as exchange:
         for number in range(4):
-            response = await exchange.send(REQUEST, 15.0)
+            response = await exchange.send(REQUEST, TIMEOUT_S)
             assert (response.status, response.body) == (200 + number, b"%d" % number)
 
 
@@ -86,26 +89,26 @@ async def test_extra_response_makes_the_connection_unusable():
         b"HTTP/1.1 500 No\r\ncontent-length: 0\r\n\r\nHTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n"
     )
     async with connected(two_responses) as exchange:
-        assert (await exchange.send(REQUEST, 15.0)).status == 500
+        assert (await exchange.send(REQUEST, TIMEOUT_S)).status == 500
         assert not exchange.reusable
 
 
 async def test_data_received_while_idle_makes_the_connection_unusable():
     async with connected(b"HTTP/1.1 204 OK\r\n\r\n") as exchange:
-        await exchange.send(REQUEST, 15.0)
+        await exchange.send(REQUEST, TIMEOUT_S)
         exchange.data_received(b"HTTP/1.1 200 OK\r\n\r\n")
         assert not exchange.reusable
 
 
 async def test_a_connection_that_closed_while_idle_is_not_used_again():
     async with connected(b"HTTP/1.1 204 OK\r\n\r\n", then_close=True) as exchange:
-        await exchange.send(REQUEST, 15.0)
+        await exchange.send(REQUEST, TIMEOUT_S)
         await until(lambda: not exchange.reusable)
 
 
 async def test_cancelled_request_makes_the_connection_unusable():
     async with connected() as exchange:
-        waiting = asyncio.create_task(exchange.send(REQUEST, 15.0))
+        waiting = asyncio.create_task(exchange.send(REQUEST, TIMEOUT_S))
         await asyncio.sleep(0)
         waiting.cancel()
         with pytest.raises(asyncio.CancelledError):
@@ -126,7 +129,7 @@ async def test_cancelled_request_makes_the_connection_unusable():
 async def test_malformed_response_raises_no_response(response):
     async with connected(response) as exchange:
         with pytest.raises(NoResponse):
-            await exchange.send(REQUEST, 15.0)
+            await exchange.send(REQUEST, TIMEOUT_S)
         assert not exchange.reusable
 
 
@@ -163,7 +166,7 @@ def test_arbitrary_bytes_give_a_valid_response_or_raise_no_response(parts, break
         exchange = Exchange()
         transport = FakeTransport()
         exchange.connection_made(transport)  # type: ignore[arg-type] # a partial transport
-        sending = asyncio.create_task(exchange.send(REQUEST, 15.0))
+        sending = asyncio.create_task(exchange.send(REQUEST, TIMEOUT_S))
         await asyncio.sleep(0)
         for part in parts:
             if not transport.closed:

@@ -108,7 +108,9 @@ async def test_the_refund_terms_apply_to_tickets_paid_elsewhere(hours, is_owed):
     """A holder who cancels too late causes no task."""
     async with restorable_shop(refund_steps=[{"hours": hours, "percent": 100}]) as shop:
         order = (await _paid_elsewhere(shop))["registration"]["id"]
-        assert (await cancel_as_attendee(shop.platform, shop.platform.signer.link(order, 1))).is_success
+        assert (
+            await cancel_as_attendee(shop.platform, shop.platform.signer.link(order, holder=1))
+        ).is_success
         await advance_to_task_review()
         assert bool(await tasks_of_kind(shop, "refunds_elsewhere")) is is_owed
 
@@ -178,13 +180,12 @@ async def test_a_lost_dispute_outlasts_the_cancellation_of_its_course():
         shop.double.win_dispute(ada.page)
         await shop.settle()
         await advance_to_task_review(7 * DAY_MINUTES)
-        assert (shop.refunds(ada), await shop.tasks() & {"lost_disputes", "money_kept"}) == (
-            [],
-            {"money_kept"},
-        )
+        assert shop.refunds(ada) == []
+        assert await shop.tasks() & {"lost_disputes", "money_kept"} == {"money_kept"}
         await shop.post(f"/v1/registrations/{ada.id}/money-returns", from_day="day-7")
         await shop.settle()
-        assert (shop.refunds(ada), await platform_journal_problems(shop.platform)) == ([4500], [])
+        assert shop.refunds(ada) == [4500]
+        assert await platform_journal_problems(shop.platform) == []
 
 
 @in_simulated_time

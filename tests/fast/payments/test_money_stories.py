@@ -83,10 +83,10 @@ def test_pass_visit_returned_by_a_rebooking_is_detected():
     """The violation needs two bugs: a transfer forgets the visit, and the pass does not follow the
     rebooking.
     """
-    forgets = Patch("veltrix.domain.rules.transfers", "context.has(Fix.TRANSFER_KEEPS_VISIT)", "False")
-    loses = Patch("veltrix.series.passes.visits", "ticket.account.rebooked.to if", "None if")
-    mutant = MoneyMutant("a rebooking returns the visit", Law.VISITS, 65, loses)
-    with planted(forgets):
+    transfer_bug = Patch("veltrix.domain.rules.transfers", "context.has(Fix.TRANSFER_KEEPS_VISIT)", "False")
+    rebooking_bug = Patch("veltrix.series.passes.visits", "ticket.account.rebooked.to if", "None if")
+    mutant = MoneyMutant("a rebooking returns the visit", Law.VISITS, 65, rebooking_bug)
+    with planted(transfer_bug):
         assert not run_in_process(mutant.seed, lambda transport: play(transport, mutant.seed)).violations
         assert mutant.is_found_in(mutant.story(mutant.seed))
 

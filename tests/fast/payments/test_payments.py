@@ -77,7 +77,7 @@ async def test_statement_is_matched_by_mangled_references_and_recorded_once():
         event = await platform.open_event(**TERMS)
         ada, bo = (
             await order_by_transfer(platform, event, "Ada"),
-            await order_by_transfer(platform, event, "Bo", 2),
+            await order_by_transfer(platform, event, "Bo", seats=2),
         )
         broken = bo["payment"]["reference"].lower().replace("-", " ")
         text = GERMAN_STATEMENT.format(

@@ -48,7 +48,8 @@ async def test_cancellation_automatically_refunds_the_advertised_share():
         assert "refund until" not in await read(platform, f"/r/{link}")
         page = await read(platform, f"/r/{link}/cancel")
         assert "You get €12.50 back To your card or online account." in page
-        assert ("The cancellation fee is €12.50." in page, "50% refund until" in page) == (True, True)
+        assert "The cancellation fee is €12.50." in page
+        assert "50% refund until" in page
         view = (await cancel_as_attendee(platform, link)).json()["registration"]
         assert (view["payment"]["total_minor"], view["payment"]["due_minor"]) == (1250, -1250)
         await wait_for_refund(provider, payment, 1250)
@@ -83,7 +84,9 @@ async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **HALF_REFUND_TERMS))
         ada = await refund_client.paid("Ada")
         await refund_client.cancel(ada)
-        page = await platform.public.get(f"/r/{platform.service.base.signer.link(ada['id'], 1)}?lang=en")
+        page = await platform.public.get(
+            f"/r/{platform.service.base.signer.link(ada['id'], holder=1)}?lang=en"
+        )
         assert sums(page.text)["You get back"] == "€12.50"
 
 
@@ -134,7 +137,8 @@ async def test_venue_change_grants_earlier_buyers_a_full_refund():
         response = await platform.organizer.patch(path, json={"seats_per_registration": 3})
         assert response.json()["full_refund_until"]
         page = (await platform.public.get(f"/r/{link}/cancel?lang=en")).text
-        assert ("you get a full refund" in page, "% refund" in page) == (True, False)
+        assert "you get a full refund" in page
+        assert "% refund" not in page
         _, late_link, _ = await buy_online(platform, provider, event, "Bo")
         assert (await cancel_as_attendee(platform, late_link)).status_code == 403
         assert (await cancel_as_attendee(platform, link)).status_code == 200
@@ -153,11 +157,11 @@ async def test_bulk_refund_skips_changed_registrations_only_after_a_preview(monk
         await platform.organizer.post(f"/v1/events/{event}/cancel")
         plan = BulkActions._plan_chunk
 
-        async def changed_before(self, running):
+        async def pay_then_plan(self, running):
             assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 100})).is_success
             return await plan(self, running)
 
-        monkeypatch.setattr(BulkActions, "_plan_chunk", changed_before)
+        monkeypatch.setattr(BulkActions, "_plan_chunk", pay_then_plan)
         action = {"action": "return_money", "at_once": at_once}
         job = (await platform.organizer.post(f"/v1/events/{event}/actions", json=action)).json()["id"]
         if not at_once:
@@ -182,7 +186,7 @@ async def test_bulk_refund_of_a_cancelled_event_covers_online_and_bank_payments(
         await platform.organizer.post(f"{bo}/payments", json={"amount_minor": 2500, "source": "transfer"})
         await platform.register(event, person("Cy") | {"payment": "transfer"})
 
-        async def previewed():
+        async def create_preview():
             job = await platform.organizer.post(
                 f"/v1/events/{event}/actions", json={"action": "return_money"}
             )
@@ -194,15 +198,15 @@ async def test_bulk_refund_of_a_cancelled_event_covers_online_and_bank_payments(
 
             return await eventually(ready)
 
-        assert (await previewed())["total"] == 0
+        assert (await create_preview())["total"] == 0
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
 
-        async def counted():
+        async def summary_has_both_payers():
             sums = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["payments"]
             return (sums["payers"], sums["returnable_minor"]) == (2, 5000)
 
-        await eventually(counted)
-        job = await previewed()
+        await eventually(summary_has_both_payers)
+        job = await create_preview()
         assert (job["total"], job["give_back_minor"]) == (2, 5000)
         await platform.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
 
@@ -236,12 +240,12 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         payments = platform.service.features.online_payments
-        submit, disturbed = payments.refunds._submit, []
+        submit, webhooks = payments.refunds._submit, []
 
         async def submit_with_webhook(record, command, part):
             settled = await submit(record, command, part)
-            if part.endswith("/failed") and not disturbed:
-                disturbed.append(await payments.due_now("acme", payment))
+            if part.endswith("/failed") and not webhooks:
+                webhooks.append(await payments.due_now("acme", payment))
             return settled
 
         payments.refunds._submit = submit_with_webhook
@@ -251,7 +255,7 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
         problem = await fail_first_refund(platform, provider, event, payment)
         path = f"/v1/events/{event}/online-payment-problems"
 
-        async def listed():
+        async def listed_problems():
             return (await platform.organizer.get(path)).json()["items"]
 
         async def due_minor():
@@ -262,7 +266,8 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
         assert await due_minor() == -1250
         response = await platform.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
         assert response.status_code == 200, response.text
-        assert (await listed(), await due_minor()) == ([], 0)
+        assert await listed_problems() == []
+        assert await due_minor() == 0
 
 
 @pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False), (True, None)])
@@ -371,8 +376,8 @@ async def test_late_payment_for_a_cancelled_event_is_refunded_despite_a_transfer
         provider.pay(payment)
         seats = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
         transfer = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
-        passed = await platform.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
-        assert passed.is_success, passed.text
+        transferred = await platform.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
+        assert transferred.is_success, transferred.text
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
         await send_payment_webhook(platform, payment)
         await wait_for_refund(provider, payment, 5000)

@@ -173,7 +173,7 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
         await post_action(platform, link, "cancel", seat=3)
         await post_action(platform, ada, "payments", amount_minor=-500, reference="to Ada")
         await post_action(platform, link, "transfer", contact=BOB)
-        bobs_link = platform.service.base.signer.link(ada, 2)
+        bobs_link = platform.service.base.signer.link(ada, holder=2)
         holder_view = await read(platform, bobs_link)
         assert (amounts(holder_view), holder_view["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
         assert "order" not in holder_view

@@ -115,7 +115,8 @@ async def test_the_server_is_measured_once_for_each_version():
     async with simulated_platform(calibrator=calibrator) as platform:
         await save_calibration(platform.documents, replace(CALIBRATION, version="0.1.0"))
         event = await platform.open_event()
-        assert (await _measurement_status(platform, event), calibrator.runs) == ("possible", 0)
+        assert await _measurement_status(platform, event) == "possible"
+        assert calibrator.runs == 0
         assert await asyncio.gather(_start_measurement(platform), _start_measurement(platform)) == [
             "running",
             "running",
@@ -123,7 +124,8 @@ async def test_the_server_is_measured_once_for_each_version():
         await calibrator.finish(platform.documents)
         assert await _measurement_status(platform, event) == "done"
         await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
-        assert (await _start_measurement(platform), calibrator.runs) == ("done", 1)
+        assert await _start_measurement(platform) == "done"
+        assert calibrator.runs == 1
 
 
 @pytest.mark.parametrize("hangs", [False, True])
@@ -134,13 +136,12 @@ async def test_failed_or_hung_measurement_blocks_new_ones_for_a_while(hangs):
         event = await platform.open_event()
         await _start_measurement(platform)
         await (asyncio.sleep(limits.PLAN_MEASURING_MAX_S) if hangs else calibrator.fail())
-        assert (await _measurement_status(platform, event), await _start_measurement(platform)) == (
-            "manual",
-            "manual",
-        )
+        assert await _measurement_status(platform, event) == "manual"
+        assert await _start_measurement(platform) == "manual"
         await asyncio.sleep(limits.PLAN_MEASURING_EVERY_S)
         assert await _start_measurement(platform) == "running"
-        assert (await _measurement_status(platform, event), calibrator.runs) == ("running", 2)
+        assert await _measurement_status(platform, event) == "running"
+        assert calibrator.runs == 2
 
 
 async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
@@ -169,6 +170,6 @@ async def test_plan_uses_the_number_of_running_http_processes(running, expected)
     async with running_platform() as platform:
         await save_calibration(platform.documents, CALIBRATION)
         calibration = await Measurements(
-            platform.documents, platform.clock, None, bool, running
+            platform.documents, platform.clock, None, lambda: False, running
         ).calibration()
         assert calibration.setup == replace(CALIBRATION.setup, http_processes=expected)

@@ -44,7 +44,7 @@ sizes = st.lists(st.integers(1, 30), max_size=30)
 
 @given(seed=seeds, sizes=sizes, cached=st.sampled_from([0, 1, 1_000]))
 async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: list[int], cached: int):
-    records = random_log(Random(seed), 60)
+    records = random_log(Random(seed), length=60)
     one_by_one = await replayed(records)
     assert await replayed(records, [len(records)]) == one_by_one
     assert await replayed(records, sizes, events_cached=cached) == one_by_one
@@ -52,7 +52,7 @@ async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: 
 
 @given(seed=seeds, sizes=sizes)
 async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: list[int]):
-    records = random_log(Random(seed), 60)
+    records = random_log(Random(seed), length=60)
     replay, partition = Replay(), Partition()
     outcomes = [outcome for batch in split_batches(records, sizes) for outcome in await replay.decide(batch)]
     decisions = iter(decision for outcome in outcomes for decision in outcome.changes.decisions)
@@ -116,7 +116,7 @@ async def test_a_record_that_was_appended_twice_keeps_its_key(partition: Partiti
     values = [*partition.log, (envelope, NOW_MS), (replace(envelope, body=again), NOW_MS)]
     replay = Replay()
     await replay.decide(records_of(values))
-    unused = await swept_keys(replay.ledger, 0, -1, NOW_MS + 1, 100)
+    unused = await swept_keys(replay.ledger, partition=0, after_offset=-1, before_ms=NOW_MS + 1, limit=100)
     assert unused == [(4, "key_" + "2" * 32)]
 
 
@@ -310,7 +310,7 @@ async def test_continuations_promote_a_long_waitlist_in_order(partition: Partiti
     assert counts == [per_decision] * (remaining // per_decision) + [remaining % per_decision]
     arrivals = [
         fact.fact.registration.arrival
-        for fact in await replay.ledger.facts(0, 0, 10_000)
+        for fact in await replay.ledger.facts(partition=0, after_seq=0, limit=10_000)
         if fact.fact.kind is FactKind.REGISTRATION_PROMOTED and fact.fact.registration is not None
     ]
     assert len(arrivals) == 1_000
@@ -319,7 +319,7 @@ async def test_continuations_promote_a_long_waitlist_in_order(partition: Partiti
 
 async def test_new_registration_does_not_overtake_pending_promotions(partition: Partition):
     replay, event = await raise_capacity(partition, 200, 201)
-    latecomer = partition.envelope(commands.OpenEvent(), event, actor=Actor.REGISTRANT)
+    partition.envelope(commands.OpenEvent(), event, actor=Actor.REGISTRANT)
     partition.register(event)
     latecomer, _ = partition.log[-1]
     [outcome] = await replay.decide([record(replay.state.next_offset, latecomer)])

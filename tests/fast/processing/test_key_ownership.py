@@ -37,8 +37,10 @@ async def refusal_of(platform, event, command, version=None):
     refusal.
     """
     base = platform.service.base
-    entry = await base.event_cache.latest(event)
-    decided = await base.system_commands.submit_named(entry, command, "test", new_idempotency_key(), version)
+    cached_event = await base.event_cache.latest(event)
+    decided = await base.system_commands.submit_named(
+        cached_event, command, "test", new_idempotency_key(), version
+    )
     await wait_for_relay(platform, event)
     return decided.decision.refusal
 
@@ -86,7 +88,9 @@ async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
     """An invoice correction and a duplicate command both refer to keys that stored data uses."""
     async with invoicing_platform() as (platform, event):
         stored = await order_with_invoice(platform, event)
-        register = decode_command((await platform.log.read(0, stored.arrival, 1, 0))[0].value)
+        register = decode_command(
+            (await platform.log.read(partition=0, offset=stored.arrival, max_records=1, wait_s=0))[0].value
+        )
         command = IssueInvoice(stored.id, "PARTY-", "en", stored.invoices[0].box)
         correction = Envelope(
             "cmd_" + "1" * 32, "acme", event, command, Actor.SYSTEM, stamp_ms=0, fingerprint=""
@@ -113,7 +117,7 @@ async def test_a_requested_invoice_belongs_to_the_buyer_after_a_transfer(erased,
 
 async def run_retention(platform, event):
     """Go to the time when the only invoice key is due, and return whether it survives."""
-    [record] = await platform.documents.due("invoice_key", 2**52, 9)
+    [record] = await platform.documents.due("invoice_key", 2**52, limit=9)
     ahead_ms = record.due_ms + 1 - wall_clock.now_ms()
     wall_clock.advance(ahead_ms)
     await platform.service.features.invoices.keys.work.run_round()
@@ -137,11 +141,11 @@ async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket(
     async with invoicing_platform(rules_version=10) as (platform, event):
         registration, link = await register_buyer(platform, event, seats=2)
         await request_invoice(platform, link)
-        seat = (await platform.ledger.registration(registration)).seats[1].number
-        await transfer(platform, registration, seat=seat)
+        ticket_number = (await platform.ledger.registration(registration)).seats[1].number
+        await transfer(platform, registration, seat=ticket_number)
         next_year_ms = platform.clock.now_ms() + 366 * limits.DAY_MS
         wall_clock.freeze(next_year_ms)
-        path = f"/v1/registrations/{received_id(registration, seat)}/cancel"
+        path = f"/v1/registrations/{received_id(registration, ticket_number)}/cancel"
         assert (await platform.organizer.post(path)).is_success
         assert await run_retention(platform, event)
         assert not await run_retention(platform, event)

@@ -58,7 +58,7 @@ async def expected_rows(harness: ProcessingHarness, quarantined: dict[int, str] 
     _, high = await harness.log.bounds(0)
     replay = Replay(quarantined)
     replay.log = harness.log.identity
-    await replay.decide(await harness.log.read(0, 0, high, 0))
+    await replay.decide(await harness.log.read(partition=0, offset=0, max_records=high, wait_s=0))
     return await replay.rows()
 
 
@@ -76,10 +76,10 @@ async def test_successor_resumes_at_the_ledgers_offset(harness: ProcessingHarnes
     await harness.run_until_decided(first, last)
     await harness.coordinator.release(first.grant)
     harness.partition.register(event)
-    upto = await harness.append_partition_commands(last + 1)
+    new_last = await harness.append_partition_commands(last + 1)
     second = await harness.processor()
     assert second.grant.term > first.grant.term
-    await harness.run_until_decided(second, upto)
+    await harness.run_until_decided(second, new_last)
     assert await rows_of(harness) == await expected_rows(harness)
     assert harness.signals.of("decided").count(("register", "accepted", "")) == 4
 
@@ -127,13 +127,13 @@ async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(harness: Pr
     _, _ = await append_event(harness)
     processor = await harness.processor()
 
-    def overtaken(_: Changes) -> Exception | None:
+    def lose_ownership(_: Changes) -> Exception | None:
         harness.ledger.refuse = lambda _: None
         partition = harness.ledger._tables.partitions[0]
         partition.head = replace(partition.head, term=Term(epoch=9, revision=9), owner="successor")
         return OutcomeUnknown("the connection broke")
 
-    harness.ledger.refuse = overtaken
+    harness.ledger.refuse = lose_ownership
     with pytest.raises(Fenced):
         await processor.run()
     assert await harness.next_offset() == 0
@@ -207,7 +207,7 @@ async def test_a_decision_that_raises_once_is_not_quarantined(
 async def test_rejected_batch_is_bisected_to_the_offending_record(harness: ProcessingHarness, culprit: int):
     _, last = await append_event(harness, 5)
 
-    def constraint(changes: Changes) -> Exception | None:
+    def violate_constraint(changes: Changes) -> Exception | None:
         broken = [
             decision
             for decision in changes.decisions
@@ -215,7 +215,7 @@ async def test_rejected_batch_is_bisected_to_the_offending_record(harness: Proce
         ]
         return Rejected("CHECK taken <= ceiling") if broken else None
 
-    harness.ledger.refuse = constraint
+    harness.ledger.refuse = violate_constraint
     await harness.run_until_decided(await harness.processor(), last)
     quarantined = await harness.ledger.quarantined(0)
     assert quarantined == {culprit: "CHECK taken <= ceiling"}
@@ -229,11 +229,11 @@ async def test_record_with_oversized_texts_is_quarantined_without_them(harness: 
     harness.partition.register(event, person="bob")
     last = await harness.append_partition_commands()
 
-    def index(changes: Changes) -> Exception | None:
-        long = any(len(decision.person or "") > 2_000 for decision in changes.decisions)
-        return Rejected("the row is too large for an index") if long else None
+    def reject_long_texts(changes: Changes) -> Exception | None:
+        is_too_long = any(len(decision.person or "") > 2_000 for decision in changes.decisions)
+        return Rejected("the row is too large for an index") if is_too_long else None
 
-    harness.ledger.refuse = index
+    harness.ledger.refuse = reject_long_texts
     with captured() as lines:
         await harness.run_until_decided(await harness.processor(), last)
     quarantined = await harness.ledger.quarantined(0)
@@ -342,12 +342,12 @@ async def test_feed_advanced_by_a_successor_raises_fenced_instead_of_mismatch(
 ):
     await append_event(harness)
 
-    def overtaken() -> int:
+    def lose_ownership() -> int:
         partition = harness.ledger._tables.partitions[0]
         partition.head = replace(partition.head, term=Term(epoch=9, revision=9), owner="successor")
         return 99
 
-    monkeypatch.setattr(harness.feed, "last_seq", delayed_last_seq(overtaken))
+    monkeypatch.setattr(harness.feed, "last_seq", delayed_last_seq(lose_ownership))
     with pytest.raises(Fenced):
         await (await harness.processor()).run()
 
@@ -426,10 +426,10 @@ async def test_continuations_drain_a_long_waitlist(harness: ProcessingHarness):
     view = await harness.ledger.event(event)
     assert view is not None
     assert (view.waiting, view.pools[0].taken) == (0, 301)
-    added = await harness.log.read(0, last + 1, 100, 0)
+    added = await harness.log.read(partition=0, offset=last + 1, max_records=100, wait_s=0)
     assert len(added) == continuations
     assert {decode_command(record.value).kind for record in added} == {"continue_promotions"}
-    facts = await harness.ledger.facts(0, 0, 10_000)
+    facts = await harness.ledger.facts(partition=0, after_seq=0, limit=10_000)
     arrivals = [
         fact.fact.registration.arrival
         for fact in facts
@@ -484,5 +484,5 @@ async def test_record_without_a_reply_address_gets_no_reply(harness: ProcessingH
     harness.partition.create(event_spec())
     for record in records_of(harness.partition.log):
         await harness.log.append(0, Record(record.value))
-    await harness.run_until_decided(await harness.processor(), 1)
+    await harness.run_until_decided(await harness.processor(), upto=1)
     assert harness.answers == []

@@ -1,9 +1,9 @@
 """Tests of the relay, which publishes committed facts (domain events) from the ledger database to the feed.
 
 The relay publishes in order and at least once, and then marks its position in the ledger. It also destroys
-the encryption keys of erased people. `feed.out` lists the published sequence numbers, and `feed.script`
-injects errors before or after a publication. Creating and opening the event are facts 1 and 2, so the default
-five registrations end at fact 7.
+the encryption keys of erased people. `feed.published_seqs` lists the published sequence numbers, and
+`feed.script` injects errors before or after a publication. Creating and opening the event are facts 1 and 2,
+so the default five registrations end at fact 7.
 """
 
 from __future__ import annotations
@@ -225,8 +225,8 @@ async def keys_left_after_erasure(
         harness.partition.register(event, person=person)
         envelope, append_ms = harness.partition.log[-1]
         assert isinstance(envelope.body, commands.Register)
-        box = EncryptedPayload(next(keys), envelope.id, form_version=1, sealed=b"sealed")
-        harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=box)), append_ms)
+        payload = EncryptedPayload(next(keys), envelope.id, form_version=1, sealed=b"sealed")
+        harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=payload)), append_ms)
     last = await harness.append_partition_commands()
     processor = await harness.processor()
     await harness.run_until_decided(processor, last)
@@ -276,22 +276,22 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
     That must not destroy the key of a later change.
     """
     harness = ProcessingHarness()
-    (old, _), (new, _) = await harness.vault.reserve(2)
+    (old_key, _), (new_key, _) = await harness.vault.reserve(2)
     event = harness.partition.create(event_spec())
     registration = harness.partition.registered(event, person="ann")
     envelope, append_ms = harness.partition.log[-1]
     assert isinstance(envelope.body, commands.Register)
-    box = EncryptedPayload(old, envelope.id, form_version=1, sealed=b"sealed")
-    harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=box)), append_ms)
+    payload = EncryptedPayload(old_key, envelope.id, form_version=1, sealed=b"sealed")
+    harness.partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=payload)), append_ms)
     harness.partition.submit(commands.ErasePerson("ann" if erased_first else "bob"), event)
-    changed = EncryptedPayload(new, envelope.id, form_version=1, sealed=b"sealed")
+    changed = EncryptedPayload(new_key, envelope.id, form_version=1, sealed=b"sealed")
     harness.partition.submit(commands.ChangeAnswers(registration, "ann", changed, form_version=1), event)
-    await harness.vault.destroy([old])
+    await harness.vault.destroy([old_key])
     last = await harness.append_partition_commands()
     processor = await harness.processor()
     await harness.run_until_decided(processor, last)
     await drain(processor.relay)
-    assert bool(await harness.vault.keys([new])) is not erased_first
+    assert bool(await harness.vault.keys([new_key])) is not erased_first
 
 
 @pytest.mark.parametrize("erased", ["ann", "gina"])
@@ -301,22 +301,23 @@ async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_cont
     From rules version 4, a guest's data has its own key. Gina's answers change after the erasure.
     """
     harness = ProcessingHarness()
-    (contact, _), (old, _), (new, _) = await harness.vault.reserve(3)
+    (contact, _), (old_key, _), (new_key, _) = await harness.vault.reserve(3)
     harness.partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
     event = harness.partition.create(event_spec())
     envelope = harness.partition.envelope(commands.OpenEvent(), event)
-    boxes = [
-        EncryptedPayload(key, envelope.id, form_version=1, sealed=b"sealed") for key in (contact, old, new)
+    payloads = [
+        EncryptedPayload(key, envelope.id, form_version=1, sealed=b"sealed")
+        for key in (contact, old_key, new_key)
     ]
     envelope.body = commands.Register(
-        "ann", boxes[0], ("std", "std"), form_version=1, guests=(None, commands.Guest("gina", boxes[1]))
+        "ann", payloads[0], ("std", "std"), form_version=1, guests=(None, commands.Guest("gina", payloads[1]))
     )
     registration = harness.partition.judge(envelope).decision.subject
     if erased == "gina":
-        harness.partition.submit(commands.AttributeKey("gina", old, registration, whole=True), event)
+        harness.partition.submit(commands.AttributeKey("gina", old_key, registration, whole=True), event)
     harness.partition.submit(commands.ErasePerson(erased), event)
     late = harness.partition.envelope(
-        commands.ChangeAnswers(registration, "gina", boxes[2], form_version=1), event, holder=1
+        commands.ChangeAnswers(registration, "gina", payloads[2], form_version=1), event, holder=1
     )
     late.seat = harness.partition.registration(registration).seats[1].number
     assert harness.partition.judge(late).decision.refusal is None
@@ -324,8 +325,8 @@ async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_cont
     processor = await harness.processor()
     await harness.run_until_decided(processor, last)
     await drain(processor.relay)
-    expected = {"ann": {old, new}, "gina": {contact}}
-    assert set(await harness.vault.keys([contact, old, new])) == expected[erased]
+    expected = {"ann": {old_key, new_key}, "gina": {contact}}
+    assert set(await harness.vault.keys([contact, old_key, new_key])) == expected[erased]
 
 
 async def test_a_guest_who_is_registered_again_after_an_erasure_keeps_a_change():

@@ -4,9 +4,9 @@ The service decides the commands in each partition of the log, commits to the le
 the resulting facts to the feed. A "grant" is the coordinator's permission to own a partition, and its "term"
 fences off earlier owners.
 
-The in-memory harness records metrics in `signals` and published sequence numbers in `feed.out`. Creating and
-opening the event are two facts, so n registrations give n + 2. Even a `garbage` record gets a decision and a
-reply.
+The in-memory harness records metrics in `signals` and published sequence numbers in `feed.published_seqs`.
+Creating and opening the event are two facts, so n registrations give n + 2. Even a `garbage` record gets a
+decision and a reply.
 """
 
 from __future__ import annotations
@@ -115,12 +115,12 @@ async def test_stop_during_takeover_decides_nothing(monkeypatch: pytest.MonkeyPa
     await append_registrations(harness)
     entered, proceed, original = asyncio.Event(), asyncio.Event(), harness.ledger.take_over
 
-    async def slow(*arguments: Any) -> Any:
+    async def slow_take_over(*arguments: Any) -> Any:
         entered.set()
         await proceed.wait()
         return await original(*arguments)
 
-    monkeypatch.setattr(harness.ledger, "take_over", slow)
+    monkeypatch.setattr(harness.ledger, "take_over", slow_take_over)
     service = harness.service()
     await service.start()
     await entered.wait()
@@ -222,14 +222,14 @@ async def test_log_mismatch_stops_only_the_affected_partition():
     await service.start()
     await harness.decided(await append_registrations(harness))
     await harness.append(b"garbage", partition=1)
-    await harness.decided(0, 1)
+    await harness.decided(upto=0, partition=1)
     await stop_promptly(service)
     harness.log._records[0].pop()
     restarted = harness.service()
     await restarted.start()
     await harness.signals.until(lambda: bool(restarted.failed))
     await harness.append(b"garbage", partition=1)
-    await harness.decided(1, 1)
+    await harness.decided(upto=1, partition=1)
     assert "Restore both from the same time" in restarted.failed[0]
     assert not restarted.ready
     await stop_promptly(restarted)
@@ -246,10 +246,10 @@ async def test_a_log_that_seems_shorter_for_a_moment_does_not_stop_the_partition
     await stop_promptly(service)
     bounds = harness.log.bounds
 
-    async def stale(partition: int) -> tuple[int, int]:
+    async def stale_bounds(partition: int) -> tuple[int, int]:
         return 0, 1
 
-    monkeypatch.setattr(harness.log, "bounds", stale)
+    monkeypatch.setattr(harness.log, "bounds", stale_bounds)
     restarted = harness.service()
     await restarted.start()
     await harness.signals.until(lambda: bool(restarted.failed))

@@ -18,8 +18,7 @@ from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.failing_database import FailingDatabase
 from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.ticker import decide, status
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
@@ -74,7 +73,10 @@ async def test_event_is_ended_once_after_its_end_time():
 
 async def kinds_from(harness: ProcessingHarness, offset: int) -> list[str]:
     """Return the kinds of the commands in the log, starting at `offset`."""
-    return [decode_command(record.value).kind for record in await harness.log.read(0, offset, 10, 0)]
+    return [
+        decode_command(record.value).kind
+        for record in await harness.log.read(partition=0, offset=offset, max_records=10, wait_s=0)
+    ]
 
 
 async def test_each_reminder_is_triggered_once_when_due():
@@ -95,7 +97,9 @@ async def test_each_reminder_is_triggered_once_when_due():
     await decide(harness, 4)
     assert await kinds_from(harness, 2) == ["adopt_rules", "remind", "remind"]
     reminded = [
-        entry for entry in await harness.ledger.facts(0, 0, 10) if entry.fact.kind == "event.reminded"
+        entry
+        for entry in await harness.ledger.facts(partition=0, after_seq=0, limit=10)
+        if entry.fact.kind == "event.reminded"
     ]
     assert [entry.log_time_ms for entry in reminded] == [starts_ms - 24 * 3_600_000 + 1, harness.clock.ms]
     harness.clock.ms = starts_ms
@@ -153,11 +157,11 @@ async def test_rules_are_adopted_again_after_an_older_process_was_there():
 async def test_hold_expires_when_its_event_ends_earlier_than_planned():
     harness = ProcessingHarness()
     spec = event_spec(holds=Holds(60 * 24 * 3600))
-    harness.partition.submit(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
+    harness.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=commands.Actor.SYSTEM)
     event = harness.partition.create(spec)
     ann = harness.partition.registered(event)
     earlier = replace(spec, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
-    harness.partition.submit(ask.ChangeEvent(earlier, harness.partition.event(event).version), event)
+    harness.partition.submit(commands.ChangeEvent(earlier, harness.partition.event(event).version), event)
     last = await harness.append_partition_commands()
     await decide(harness, last)
     ticker = harness.ticker(NEWEST_RULES)
@@ -175,7 +179,7 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     unpaid days.
     """
     harness = ProcessingHarness()
-    harness.partition.submit(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
+    harness.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=commands.Actor.SYSTEM)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)),
         categories=(
@@ -188,8 +192,8 @@ async def test_unpaid_addon_expires_without_affecting_its_registration():
     event = harness.partition.create(spec)
     people = [harness.partition.registered(event) for _ in range(2)]
     for registration_id in people:
-        seat = harness.partition.registration(registration_id).seats[0].number
-        harness.partition.submit(ask.ChooseAddOn(registration_id, seat, "dinner"), event)
+        ticket_number = harness.partition.registration(registration_id).seats[0].number
+        harness.partition.submit(commands.ChooseAddOn(registration_id, ticket_number, "dinner"), event)
     last = await harness.append_partition_commands()
     await decide(harness, last)
     harness.clock.ms += 7 * 24 * 3_600_000 + 1
@@ -231,9 +235,12 @@ async def test_repeated_tick_reuses_the_command_id_only_within_one_second():
         await harness.ticker().tick()
     harness.clock.ms += 1_000
     await harness.ticker().tick()
-    commands = [decode_command(record.value) for record in await harness.log.read(0, 4, 10, 0)]
-    assert [command.kind for command in commands] == ["expire_hold"] * 3
-    assert commands[0].id == commands[1].id != commands[2].id
+    envelopes = [
+        decode_command(record.value)
+        for record in await harness.log.read(partition=0, offset=4, max_records=10, wait_s=0)
+    ]
+    assert [command.kind for command in envelopes] == ["expire_hold"] * 3
+    assert envelopes[0].id == envelopes[1].id != envelopes[2].id
     await decide(harness, 6)
     assert harness.signals.of("decided")[-3:] == [
         ("expire_hold", "accepted", ""),
@@ -277,10 +284,10 @@ async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypa
     ]
     original = harness.ledger.due
 
-    async def due(partition: int, before_ms: int, limit: int, **which: bool) -> list[Due]:
+    async def due(partition: int, before_ms: int, limit: int, **filters: bool) -> list[Due]:
         if errors:
             raise errors.pop(0)
-        return await original(partition, before_ms, limit, **which)
+        return await original(partition, before_ms, limit, **filters)
 
     monkeypatch.setattr(harness.ledger, "due", due)
     ticker = harness.ticker()
@@ -376,7 +383,7 @@ async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.
             partition.advance_time(20 * 24 * 3600)
         partition.register(event, person=person)
         envelope, append_ms = partition.log[-1]
-        assert isinstance(envelope.body, ask.Register)
+        assert isinstance(envelope.body, commands.Register)
         box = replace(envelope.body.box, key_id=key_id)
         partition.log[-1] = (replace(envelope, body=replace(envelope.body, box=box)), append_ms)
     for envelope, append_ms in partition.log:

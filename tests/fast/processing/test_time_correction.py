@@ -39,7 +39,7 @@ class SkewedClock:
 
 async def kinds(harness: ProcessingHarness, after: int = -1) -> list[str]:
     """Return the kinds of the commands in the log after an offset."""
-    records = await harness.log.read(0, after + 1, 100, 0)
+    records = await harness.log.read(partition=0, offset=after + 1, max_records=100, wait_s=0)
     return [decode_command(record.value).kind for record in records]
 
 

@@ -90,7 +90,7 @@ def test_every_command_is_in_the_matrix_or_exempt():
 def test_every_setting_is_in_a_cell_or_declared_irrelevant():
     """A new field of an event or a ticket type needs a feature, an interlude, or a reason above."""
     events = [cell.after.event_body() for cell in CELLS]
-    types = [category for event in events for category in event["categories"]]
+    types = [ticket_type for event in events for ticket_type in event["categories"]]
     assert set(EventIn.__struct_fields__).difference(*events) == names_in(OTHER_EVENT_SETTINGS)
     assert set(CategoryIn.__struct_fields__).difference(*types) == names_in(OTHER_TYPE_SETTINGS)
 

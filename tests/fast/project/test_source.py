@@ -68,7 +68,7 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
     if path.is_relative_to(ROOT / "tests") and (
         path.name.startswith("test_") or path.parent.name == "suites"
     ):
-        yield "claims", rules.short_test_name_findings(source)
+        yield "test names", rules.short_test_name_findings(source)
     if not path.is_relative_to(ROOT / "tests"):
         yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
     yield "exemptions", rules.exemption_findings(source)
@@ -180,7 +180,7 @@ def test_every_test_is_in_a_suite():
 
 
 def test_every_test_name_has_at_least_three_words(findings_by_rule):
-    fail_on_findings(findings_by_rule["claims"])
+    fail_on_findings(findings_by_rule["test names"])
 
 
 def test_every_exemption_says_why(findings_by_rule):

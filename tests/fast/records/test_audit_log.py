@@ -59,7 +59,7 @@ async def test_changes_by_organizers_are_recorded():
             == await audit_entries(platform, by="nobody")
             == []
         )
-        (stored, *_) = await platform.documents.documents(Selection("acme", "audit"), 1)
+        (stored, *_) = await platform.documents.documents(Selection("acme", "audit"), limit=1)
         assert stored.expires_ms - stored.created_ms == limits.AUDIT_LOG_DAYS * 24 * 3_600_000
 
 

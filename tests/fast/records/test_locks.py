@@ -55,7 +55,7 @@ async def test_expired_lock_is_taken_over_and_its_holder_notices(processes, monk
         successor = processes[1]
         monkeypatch.setattr(successor._clock, "now_ms", lambda: now_ms() + 60_000)
         if deleted:
-            assert await successor._records._documents.expire(successor._clock.now_ms(), 1) == 1
+            assert await successor._records._documents.expire(successor._clock.now_ms(), limit=1) == 1
         monkeypatch.setattr(limits, "JOB_RENEW_S", 0.01)
         async with successor.hold("acme", "list") as second:
             await until(lambda: first.lost)

@@ -82,7 +82,7 @@ async def test_a_note_is_erased_with_its_person():
         await change_note(platform, ada, text="Secret", tags=["vip"])
         await change_note(platform, bo, text="Kept")
         assert await search_names(platform, event, q="secret") == ["Ada"]
-        (stored,) = await platform.documents.documents(Selection("acme", "note", about=ada), 9)
+        (stored,) = await platform.documents.documents(Selection("acme", "note", about=ada), limit=9)
         assert b"Secret" not in stored.content
         await erase(platform, event, "ada@example.org")
         path = f"/v1/events/{event}/registrations"

@@ -61,7 +61,9 @@ async def test_concurrent_updates_all_count(monkeypatch):
             return document
 
         monkeypatch.setattr(platform.documents, "document", read_slowly)
-        updates = [records.update("acme", "count", lambda value: (value or 0) + 1, 1) for _ in range(10)]
+        updates = [
+            records.update("acme", "count", lambda value: (value or 0) + 1, now_ms=1) for _ in range(10)
+        ]
         assert set(await asyncio.gather(*updates)) == {None, *range(1, 10)}
-        assert await records.update("acme", "count", lambda value: None, 1) == 10
+        assert await records.update("acme", "count", lambda value: None, now_ms=1) == 10
         assert (await records.get("acme", "count")).value == 10

@@ -39,8 +39,8 @@ async def newest_platform() -> AsyncIterator[Platform]:
 
 def party(*guests: dict[str, str], name: str = "Ada") -> dict[str, Any]:
     """Return a registration body for a contact and guests, each with their own answer."""
-    seats = [{"category": "std", "attendee": guest, "answers": {"diet": guest["name"]}} for guest in guests]
-    return person(name) | {"seats": [{"category": "std", "answers": {"diet": name}}, *seats]}
+    tickets = [{"category": "std", "attendee": guest, "answers": {"diet": guest["name"]}} for guest in guests]
+    return person(name) | {"seats": [{"category": "std", "answers": {"diet": name}}, *tickets]}
 
 
 async def open_diet_event(platform: Platform) -> str:
@@ -68,14 +68,14 @@ async def test_search_by_address_returns_the_matching_tickets(platform: Platform
     event = await open_diet_event(platform)
     created = (await platform.register(event, party(GINA, HUGO))).json()["registration"]
     await platform.register(event, party(name="Eve"))
-    numbers = [seat["number"] for seat in created["seats"]]
-    for email, seats in (
+    numbers = [ticket["number"] for ticket in created["seats"]]
+    for email, tickets in (
         ("GINA@Example.org", numbers[1:2]),
         ("hugo@example.org", numbers[2:]),
         ("ada@example.org", numbers[:1]),
     ):
         [row] = await search_by_email(platform, event, email)
-        assert (row["id"], row["matching_seats"]) == (created["id"], seats)
+        assert (row["id"], row["matching_seats"]) == (created["id"], tickets)
     assert await search_by_email(platform, event, "nobody@example.org") == []
 
 
@@ -100,10 +100,13 @@ async def test_guests_export_has_no_data_of_others(platform: Platform):
     created = (await platform.register(event, party(GINA, HUGO))).json()["registration"]
     export = await export_person(platform, GINA["email"])
     [event_data] = export["events"]
-    [seat] = event_data["seats"]
-    assert (seat["number"], seat["ticket"]) == (created["seats"][1]["number"], created["seats"][1]["ticket"])
-    assert (seat["name"], seat["email"]) == (GINA["name"], GINA["email"])
-    assert seat["answers"] == {"diet": GINA["name"]}
+    [ticket] = event_data["seats"]
+    assert (ticket["number"], ticket["ticket"]) == (
+        created["seats"][1]["number"],
+        created["seats"][1]["ticket"],
+    )
+    assert (ticket["name"], ticket["email"]) == (GINA["name"], GINA["email"])
+    assert ticket["answers"] == {"diet": GINA["name"]}
     assert "Ada" not in str(export) and "ada@" not in str(export) and "Hugo" not in str(export)
 
 
@@ -129,9 +132,9 @@ async def test_a_guest_is_erased_and_nobody_else(platform: Platform):
     assert "Gina" not in remaining and "gina@" not in remaining
     view = (await platform.organizer.get(path)).json()
     assert (view["contact"]["name"], view["metadata"]) == ("Ada", {"table": "7"})
-    seats = view["registration"]["seats"]
-    assert [seat["attendee"] for seat in seats] == [None, None, HUGO]
-    assert [seat["answers"] for seat in seats] == [{"diet": "Ada"}, {}, {"diet": "Hugo Guest"}]
+    tickets = view["registration"]["seats"]
+    assert [ticket["attendee"] for ticket in tickets] == [None, None, HUGO]
+    assert [ticket["answers"] for ticket in tickets] == [{"diet": "Ada"}, {}, {"diet": "Hugo Guest"}]
     assert (await platform.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Eve"
     assert await search_by_email(platform, event, GINA["email"]) == []
     assert (await export_person(platform, GINA["email"]))["events"][0]["seats"] == []
@@ -157,10 +160,10 @@ async def test_guest_is_erased_after_their_ticket_was_transferred(platform: Plat
     event = await open_diet_event(platform)
     created = (await platform.register(event, party(GINA))).json()["registration"]
     path = f"/v1/registrations/{created['id']}"
-    seat = created["seats"][1]["number"]
+    ticket = created["seats"][1]["number"]
     contact = {"name": "Hugo", "email": HUGO["email"]}
     assert (
-        await platform.organizer.post(f"{path}/transfer", json={"contact": contact, "seat": seat})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": contact, "seat": ticket})
     ).is_success
     await erase(platform, event, GINA["email"])
     assert "gina@" not in await decryptable_data(platform, event)
@@ -217,14 +220,14 @@ async def test_erasing_a_contact_keeps_guests_with_own_data(newest_platform: Pla
     assert "gina@" in remaining and "Ada" not in remaining and "Ida" not in remaining
     view = (await platform.organizer.get(f"/v1/registrations/{created['id']}")).json()
     assert view["erased"] is True
-    assert [seat["attendee"] for seat in view["registration"]["seats"]] == [None, GINA, None]
+    assert [ticket["attendee"] for ticket in view["registration"]["seats"]] == [None, GINA, None]
 
 
 async def test_guests_own_change_is_exported_and_erased_only_with_the_guest(newest_platform: Platform):
     platform = newest_platform
     event = await open_diet_event(platform)
     created = (await platform.register(event, party(GINA))).json()["registration"]
-    link = platform.signer.ticket_link(created["id"], created["seats"][1]["number"], 1)
+    link = platform.signer.ticket_link(created["id"], created["seats"][1]["number"], holder=1)
     changed = await platform.public.patch(
         f"/v1/registrations/{link}",
         json={"contact": {"name": "Georgina"}},

@@ -54,9 +54,9 @@ async def test_groups_fill_the_room_and_donations_do_not():
     """Two tables sell out eight places, and people can still donate."""
     async with running_platform() as platform:
         event = await platform.open_event(**GALA)
-        _, seats = await order(platform, event, "table", "gift", "table")
-        assert sum(seat["price"]["amount_minor"] for seat in seats) == 21_000
-        assert len({seat["ticket"] for seat in seats if seat.get("ticket")}) == 8
+        _, tickets = await order(platform, event, "table", "gift", "table")
+        assert sum(ticket["price"]["amount_minor"] for ticket in tickets) == 21_000
+        assert len({ticket["ticket"] for ticket in tickets if ticket.get("ticket")}) == 8
         assert (await platform.register(event, person("Bob"))).json()["type"].endswith(":full")
         assert 'name="n.gift"' in await fetch_html(platform, f"/e/{event}")
         await order(platform, event, "gift", name="Bob")
@@ -66,9 +66,9 @@ async def test_groups_fill_the_room_and_donations_do_not():
 async def test_a_group_ticket_is_cancelled_as_a_whole(index):
     """Otherwise a buyer could have the priced seat refunded and keep the group's other seats."""
     async with running_platform() as platform:
-        path, seats = await order(platform, await platform.open_event(**GALA), "table", "std")
-        response = await platform.public.post(f"{path}/cancel", json={"seat": seats[index]["number"]})
-        assert [seat["status"] == "active" for seat in response.json()["registration"]["seats"]] == [
+        path, tickets = await order(platform, await platform.open_event(**GALA), "table", "std")
+        response = await platform.public.post(f"{path}/cancel", json={"seat": tickets[index]["number"]})
+        assert [ticket["status"] == "active" for ticket in response.json()["registration"]["seats"]] == [
             False
         ] * 4 + [True]
 
@@ -78,9 +78,9 @@ async def test_a_group_ticket_is_cancelled_as_a_whole(index):
 )
 async def test_change_to_a_ticket_type_of_another_size_is_refused(old, new):
     async with running_platform() as platform:
-        path, seats = await order(platform, await platform.open_event(**GALA), old)
+        path, tickets = await order(platform, await platform.open_event(**GALA), old)
         response = await platform.public.post(
-            f"{path}/move", json={"seat": seats[0]["number"], "category": new}
+            f"{path}/move", json={"seat": tickets[0]["number"], "category": new}
         )
         assert response.status_code == 422
 
@@ -88,11 +88,11 @@ async def test_change_to_a_ticket_type_of_another_size_is_refused(old, new):
 async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
     """The recipient would lose their ticket."""
     async with running_platform() as platform:
-        path, seats = await order(platform, await platform.open_event(**GALA), "table", "std")
-        body = {"seat": seats[1]["number"], "contact": person("Bob")["contact"]}
+        path, tickets = await order(platform, await platform.open_event(**GALA), "table", "std")
+        body = {"seat": tickets[1]["number"], "contact": person("Bob")["contact"]}
         assert (await platform.public.post(f"{path}/transfer", json=body)).is_success
         assert (
-            await platform.public.post(f"{path}/cancel", json={"seat": seats[0]["number"]})
+            await platform.public.post(f"{path}/cancel", json={"seat": tickets[0]["number"]})
         ).is_client_error
 
 
@@ -221,7 +221,7 @@ async def test_a_discount_code_applies_to_a_donation_only_if_it_names_the_donati
         event = await platform.open_event(**GALA, access_codes=codes)
         body = {"seats": [{"category": "gift"}, {"category": "std"}], "access_code": "SPONSOR"}
         registration = (await platform.register(event, person() | body)).json()["registration"]
-        assert [seat["price"]["amount_minor"] for seat in registration["seats"]] == prices
+        assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
 
 
 ONE_ENTRY_TIME = EVENING | GALA | {"programme": [item("entry", "19:00", "std", count=1, capacity=2)]}

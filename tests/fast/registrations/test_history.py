@@ -72,12 +72,14 @@ async def test_history_is_kept_after_a_ticket_transfer():
         event = await platform.open_event()
         created = (await platform.register(event)).json()
         body = {"contact": {"name": "Bo", "email": "bo@example.org"}}
-        passed = await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
-        assert passed.status_code == 200, passed.text
+        transferred = await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
+        assert transferred.status_code == 200, transferred.text
         entries = await history(platform, created["registration"]["id"])
         assert [entry["kind"] for entry in entries] == ["registration.confirmed", "registration.transferred"]
         assert (
-            await platform.organizer.get(f"/v1/registrations/{passed.json()['registration']['id']}/history")
+            await platform.organizer.get(
+                f"/v1/registrations/{transferred.json()['registration']['id']}/history"
+            )
         ).status_code == 200
         assert (await platform.public.get(f"/v1/registrations/{created['link']}/history")).status_code == 401
 

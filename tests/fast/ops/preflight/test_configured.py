@@ -96,7 +96,8 @@ def test_missing_backup_warns_of_total_loss_only_without_a_replica(tmp_path, has
     if has_replica:
         environ["VELTRIX_REPLICA_URL"] = str(tmp_path / "replica")
     (finding,) = judge_backups(load(environ=environ).config)
-    assert (finding.level, "are lost" in finding.why) == ("danger", not has_replica)
+    assert finding.level == "danger"
+    assert ("are lost" in finding.why) == (not has_replica)
 
 
 def test_loopback_connections_need_no_tls_or_login():
@@ -124,12 +125,12 @@ def test_low_open_file_limit_is_reported():
     20,000 files are enough only when four processes share the connections.
     """
     config = load_valid_config().config
-    assert codes(judge_open_files(config, 1_024)) == {"open_files"}
-    assert codes(judge_open_files(config, 65_536)) == set()
+    assert codes(judge_open_files(config, limit=1_024)) == {"open_files"}
+    assert codes(judge_open_files(config, limit=65_536)) == set()
     assert codes(judge_open_files(config, -1)) == set()
-    assert codes(judge_open_files(config, 20_000)) == {"open_files"}
+    assert codes(judge_open_files(config, limit=20_000)) == {"open_files"}
     one_machine = load(environ={"HOME": "/home/nobody", "VELTRIX_HTTP_PROCESSES": "4"}).config
-    assert codes(judge_open_files(one_machine, 20_000)) == set()
+    assert codes(judge_open_files(one_machine, limit=20_000)) == set()
 
 
 def test_producer_is_always_idempotent_with_acks_all():

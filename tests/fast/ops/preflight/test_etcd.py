@@ -20,7 +20,7 @@ from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 def member(number, scheme="https", **overrides):
     """Return a member on a remote host."""
     urls = (f"{scheme}://etcd-{number}:2379",)
-    return replace(Member(f"etcd-{number}", urls, urls, False), **overrides)
+    return replace(Member(f"etcd-{number}", urls, urls, learner=False), **overrides)
 
 
 def cluster_of(*members, **overrides):

@@ -1,7 +1,8 @@
 """Tests that the preflight check (of fitness for production) reports secret files that other users can
 access.
 
-`FLAWLESS` has the environment variables of a valid cluster, which `load_valid_config()` loads with overrides.
+`VALID_ENVIRONMENT` has the environment variables of a valid cluster, which `load_valid_config()` loads with
+overrides.
 """
 
 import pytest

@@ -1,7 +1,7 @@
 """Tests for the preflight checks (of fitness for production) of PostgreSQL.
 
-No server runs. `FLAWLESS` is the inspection result of a healthy primary, and `STANDBY` that of a standby.
-"ledger" names the main database, and `clock_slack_s` is the uncertainty of the clock measurement.
+No server runs. `VALID_PRIMARY` is the inspection result of a healthy primary, and `STANDBY` that of a
+standby. "ledger" names the main database, and `clock_slack_s` is the uncertainty of the clock measurement.
 """
 
 from __future__ import annotations

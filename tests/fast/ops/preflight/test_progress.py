@@ -2,7 +2,7 @@
 make no progress.
 
 The doctor polls each partition's head, the processed offset stored in the ledger database, `POLL_COUNT` (10)
-times. `look_s` sets how long it waits.
+times.
 """
 
 from __future__ import annotations

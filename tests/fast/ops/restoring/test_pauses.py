@@ -30,7 +30,8 @@ async def test_only_the_event_with_a_lost_payment_is_paused(provider):
         report = await shop.restore(backup, pauses=True)
         assert {item.kind for item in report.open_items} == {"unknown_payment", "paused_sales"}
         await shop.start()
-        assert (await event_status(shop, shop.event), await event_status(shop, other)) == ("closed", "open")
+        assert await event_status(shop, shop.event) == "closed"
+        assert await event_status(shop, other) == "open"
         browser = await signed_in(shop.platform, shop._members)
         assert "Paused sales" in await browser.open("/console/restore")
         form = {"csrf": browser.hidden_fields()["csrf"], "resume_sales": shop.event}
@@ -51,10 +52,8 @@ async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
         await shop.start()
         for buyer in buyers:
             await shop.pay(buyer)
-            assert (await event_status(shop, shop.event), await event_status(shop, other)) == (
-                "closed",
-                "open",
-            )
+            assert await event_status(shop, shop.event) == "closed"
+            assert await event_status(shop, other) == "open"
             assert "paused_sales" in await shop.tasks()
             await shop.post("/v1/restore/resolve", resume_sales=[shop.event])
             await shop.platform.service.base.stores.unaccounted.compare_again("acme", shop.clock.now_ms())
@@ -76,7 +75,8 @@ async def test_organizer_can_add_a_lost_buyer_while_public_sales_are_paused():
         added, (item,) = Buyer(browser.page.url.path.rpartition("/")[2], ""), await shop.unaccounted()
         await shop.settle_item(item, "assign", registration=added.id)
         await shop.settle()
-        assert (await shop.balance(added), shop.refunds(lost)) == (("confirmed", 2500), [])
+        assert await shop.balance(added) == ("confirmed", 2500)
+        assert shop.refunds(lost) == []
         assert await event_status(shop, shop.event) == "closed"
 
 

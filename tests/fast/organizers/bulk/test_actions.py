@@ -78,7 +78,7 @@ async def test_bulk_actions_record_payments_send_tickets_and_check_in():
             platform, await preview_action(platform, event, "send_tickets", q="ada")
         )
         assert finished_job["counts"] == {"done": 1}
-        assert len(await platform.notification_settings.actions(0, 9)) == 1
+        assert len(await platform.notification_settings.actions(after_seq=0, limit=9)) == 1
         finished_job, _ = await run_bulk_job(platform, await preview_action(platform, event, "check_in"))
         assert finished_job["counts"] == {"done": 2}
         view = (await platform.organizer.get(f"/v1/registrations/{ids['Bob']}")).json()["registration"]

@@ -36,10 +36,10 @@ async def test_retention_deletes_answers_but_keeps_names_and_consents():
         await platform.organizer.patch(
             f"/v1/registrations/{registration_id}/note", json={"text": "wheelchair"}
         )
-        await advance_past_event(platform, 29)
+        await advance_past_event(platform, days=29)
         await platform.service.features.answer_deletion.start_due_jobs()
         assert (await platform.organizer.get("/v1/jobs")).json()["items"] == []
-        await advance_past_event(platform, 31)
+        await advance_past_event(platform, days=31)
         await platform.service.features.answer_deletion.start_due_jobs()
         (job,) = await wait_for_event_jobs(platform, event)
         assert (job["status"], job["kind"]) == ("done", "answers")
@@ -79,7 +79,7 @@ async def test_answers_are_kept_by_default():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
         await platform.register(event, person("Ada", answers={"diet": "vegan"}))
-        await advance_past_event(platform, 3000)
+        await advance_past_event(platform, days=3000)
         await platform.service.features.answer_deletion.start_due_jobs()
         assert (await platform.organizer.get("/v1/jobs")).json()["items"] == []
 

@@ -67,7 +67,7 @@ async def create_history(platform: Platform) -> tuple[str, dict[str, Any]]:
             created_ms=5,
         )
         await platform.notices.record(0, number - 1, number, Planned([notice]))
-    for claimed in await platform.notices.claim(10**15, 9, 1000):
+    for claimed in await platform.notices.claim(now_ms=10**15, limit=9, lease_ms=1000):
         result = Result(
             claimed.notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", at_ms=10, outcome="accepted"
         )
@@ -164,7 +164,7 @@ async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
     body = person("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
     created = (await platform.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
     registration = created["registration"]["id"]
-    link = platform.signer.ticket_link(registration, 2, 1)  # Gus's: ticket 2, first holder
+    link = platform.signer.ticket_link(registration, 2, holder=1)  # Gus's: ticket 2, first holder
     changed = await platform.public.patch(
         f"/v1/registrations/{link}", json={"answers": {"diet": "gus: rice"}}
     )
@@ -245,7 +245,8 @@ async def test_a_link_exports_all_dates_of_its_order(platform: Platform) -> None
     registration_counts = {
         event_data["event"]: len(event_data["registrations"]) for event_data in response.json()["events"]
     }
-    assert (registration_counts, "Gus" in response.text) == (dict(zip(events, [1, 1, 0], strict=True)), False)
+    assert registration_counts == dict(zip(events, [1, 1, 0], strict=True))
+    assert "Gus" not in response.text
     registration = await platform.ledger.registration(platform.signer.read_link(links[2]).registration)
     response = await platform.public.get(
         f"/v1/registrations/{platform.signer.link(registration.id, registration.holder)}/export"

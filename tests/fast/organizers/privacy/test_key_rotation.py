@@ -32,7 +32,7 @@ async def paid_order(platform, **fields):
     )
     body = person("Ada", payment="transfer", answers={"diet": "vegan"}) | fields
     ada = (await platform.register(refund_client.event, body)).json()["registration"]
-    await refund_client.import_transfer(ada, IBAN, 25)
+    await refund_client.import_transfer(ada, IBAN, euros=25)
     return refund_client, ada
 
 
@@ -91,7 +91,9 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
         file, stored = await refund_client.make(), await platform.ledger.registration(ada["id"])
         for iban in (IBAN, OTHER_IBAN):
             account = BankAccount("Ada", iban)
-            await accounts.save_for_registration("acme", stored, account, 1, entered=iban == OTHER_IBAN)
+            await accounts.save_for_registration(
+                "acme", stored, account, now_ms=1, entered=iban == OTHER_IBAN
+            )
         before, audited = await bank_details(platform), await vault_audit(platform).run()
         assert [len(records) for records in before] == [5, 2]
 
@@ -145,7 +147,9 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
 
         async def write_and_destroy(key_ids):
             if old_key in key_ids:
-                await accounts.save_paying("acme", "late", old_key, ImportedTransfer("Ada", OTHER_IBAN), 1)
+                await accounts.save_paying(
+                    "acme", "late", old_key, ImportedTransfer("Ada", OTHER_IBAN), now_ms=1
+                )
             return await destroy(key_ids)
 
         monkeypatch.setattr(platform.vault, "destroy", write_and_destroy)

@@ -55,14 +55,10 @@ async def test_search_and_export_separate_people_who_share_a_hash(monkeypatch):
     async with running_platform() as platform:
         event = await platform.open_event()
         unicode_id, ascii_id = await register_both(platform, event, monkeypatch)
-        assert (
-            await search_ids(platform, event, UNICODE_EMAIL),
-            await search_ids(platform, event, ASCII_EMAIL),
-        ) == ([unicode_id], [ascii_id])
-        assert (await exported_ids(platform, UNICODE_EMAIL), await exported_ids(platform, ASCII_EMAIL)) == (
-            [unicode_id],
-            [ascii_id],
-        )
+        assert await search_ids(platform, event, UNICODE_EMAIL) == [unicode_id]
+        assert await search_ids(platform, event, ASCII_EMAIL) == [ascii_id]
+        assert await exported_ids(platform, UNICODE_EMAIL) == [unicode_id]
+        assert await exported_ids(platform, ASCII_EMAIL) == [ascii_id]
 
 
 async def test_erasure_spares_the_other_person_with_the_same_hash(monkeypatch):

@@ -165,7 +165,7 @@ def mail_text(content):
 async def readable_data(platform, mailbox, events):
     """Return all readable text by storage location, except invoices, which have their own keys."""
     record_key = hashlib.blake2b(platform.signer.secret, digest_size=32, person=b"veltrix-records").digest()
-    records = await platform.log.read(0, 0, 10_000, 0)
+    records = await platform.log.read(partition=0, offset=0, max_records=10_000, wait_s=0)
     stored = {"log": b" ".join(record.value for record in records).decode()}
     stored["spool"] = " ".join(mail_text(mail.content) for mail in mailbox.sent.values())
     commands = [decode_command(record.value) for record in records]
@@ -182,7 +182,7 @@ async def readable_data(platform, mailbox, events):
         owners = [(owner, name) for owner in {document.organizer, document.event} for name in names]
         plaintext = b" ".join(plaintexts_in(content, list(keys), owners)).decode("latin-1")
         stored[document.kind] = f"{stored.get(document.kind, '')} {document.id} {document.about} {plaintext}"
-    for action in await platform.notification_settings.actions(0, 1_000):
+    for action in await platform.notification_settings.actions(after_seq=0, limit=1_000):
         if action.payload:
             decrypted = decrypt_secret(action.payload, b"t" * 32, action.organizer, action.kind)
             recipient, content = msgspec.msgpack.decode(decrypted)
@@ -209,16 +209,16 @@ async def register(platform, event, name, payment="transfer"):
 
 async def add_phone(platform, registration, device):
     """Register a device for updates of the ticket's wallet pass."""
-    wallets, seat = platform.service.features.wallet_updates, registration["seats"][0]["number"]
-    content = await wallets.content(WalletPassSerial(registration["id"], seat, holder=1), "en")
+    wallets, ticket_number = platform.service.features.wallet_updates, registration["seats"][0]["number"]
+    content = await wallets.content(WalletPassSerial(registration["id"], ticket_number, holder=1), "en")
     await wallets.add_phone(content, device, f"token of {device}")
 
 
 async def create_personal_data(platform, provider, event):
     """Create every kind of personal data for Zenobia, and some for others. Return her links by scenario."""
     bank, organizer = BankOffice(platform, event), platform.organizer
-    (refunded, refunded_link), (passed_on, giver_link) = [
-        await register(platform, event, "Zenobia") for _ in "12"
+    (refunded, refunded_link), (transferred, previous_holder_link) = [
+        await register(platform, event, "Zenobia") for _ in range(2)
     ]
     bob, _ = await register(platform, event, "Bob")
     await bank.import_transfer(refunded, PAYING_IBAN, 25, "Zenobia Q")
@@ -231,11 +231,11 @@ async def create_personal_data(platform, provider, event):
     assert (await bank.make())["id"]
 
     paid = {"amount_minor": 2500, "reference": RETAINED_PAYMENT_REFERENCE}
-    await successful_json(organizer.post(f"/v1/registrations/{passed_on['id']}/payments", json=paid))
-    await request_invoice(platform, giver_link, ADDRESS)
+    await successful_json(organizer.post(f"/v1/registrations/{transferred['id']}/payments", json=paid))
+    await request_invoice(platform, previous_holder_link, ADDRESS)
     await successful_json(
         post_as_holder(
-            platform, giver_link, "transfer", contact={"name": "Cleo", "email": "cleo@example.org"}
+            platform, previous_holder_link, "transfer", contact={"name": "Cleo", "email": "cleo@example.org"}
         )
     )
 
@@ -265,7 +265,7 @@ async def create_personal_data(platform, provider, event):
     await successful_json(StatementImporter(platform).answer(rent, "dismiss"))
     await successful_json(platform.public.post("/v1/tickets", json={"email": EMAIL}))
     await wait_for_ticket_mails(platform)
-    order_link = platform.signer.order_link(passed_on["id"], 1)
+    order_link = platform.signer.order_link(transferred["id"], holder=1)
     return {"refunded": refunded_link, "passed on": order_link, "online": online_link}
 
 
@@ -286,7 +286,9 @@ async def wait_until_all_sent(platform):
         return (
             await platform.notices.position(0) == head.next_seq - 1
             and (await platform.notices.progress()).seq == actions
-            and not await platform.notices.search(NoticeFilter(statuses=OPEN, kind="letter"), None, 1)
+            and not await platform.notices.search(
+                NoticeFilter(statuses=OPEN, kind="letter"), before=None, limit=1
+            )
             and not counts.get(NoticeStatus.ATTEMPTING)
         )
 
@@ -467,7 +469,7 @@ async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent()
         path, headers = f"/v1/events/{events[0]}/erasures", {"idempotency-key": new_idempotency_key()}
         first, again = [
             await successful_json(platform.organizer.post(path, json={"email": EMAIL}, headers=headers))
-            for _ in "12"
+            for _ in range(2)
         ]
         assert (first["other_events"], again) == ([events[1]], first)
 

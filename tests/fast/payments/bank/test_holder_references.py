@@ -35,8 +35,8 @@ async def transfer_to_bo(platform, *, invoiced, paid_minor=0):
     return (
         refund_client,
         ada,
-        f"/r/{platform.signer.order_link(ada['id'], 1)}",
-        f"/r/{platform.signer.link(ada['id'], 2)}",
+        f"/r/{platform.signer.order_link(ada['id'], holder=1)}",
+        f"/r/{platform.signer.link(ada['id'], holder=2)}",
     )
 
 

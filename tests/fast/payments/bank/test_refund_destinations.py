@@ -30,10 +30,10 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
         ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
         path, files = f"/v1/registrations/{ada['id']}", f"{refund_client.path}/refund-files"
         await refund_client.refund(ada)
-        link = platform.signer.link(ada["id"], 1)
+        link = platform.signer.link(ada["id"], holder=1)
         await platform.public.put(f"/v1/registrations/{link}/refund-account", json=STRANGER_ACCOUNT)
         file = await refund_client.make()
-        await refund_client.import_transfer(ada, IBAN, 5)
+        await refund_client.import_transfer(ada, IBAN, euros=5)
         assert file["outdated"] == []
         await platform.organizer.patch(path, json={"contact": {"email": "ada@example.com"}})
         assert (await platform.organizer.get(files)).json()["items"][0]["outdated"] == [ada["id"]]
@@ -43,7 +43,8 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
         assert await destinations(platform, ada) == [(OTHER_IBAN, 2500, True), (IBAN, 500, False)]
         for page in (f"people/{ada['id']}", "payments/refunds"):
             text = await member.open(f"/console/events/{refund_client.event}/{page}")
-            assert (OTHER_IBAN in text, "outdated" in text.lower()) == (True, True)
+            assert OTHER_IBAN in text
+            assert "outdated" in text.lower()
         assert "Download the file" not in text
         await member.send({"action": "sent", "file": file["id"]})
         assert "This file for €25 is outdated" in member.confirmation
@@ -57,19 +58,17 @@ async def test_a_refund_to_two_accounts_names_both():
             await sign_in(),
         )
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
-        await refund_client.import_transfer(ada, IBAN, 10)
+        await refund_client.import_transfer(ada, IBAN, euros=10)
         await refund_client.import_transfer(ada, OTHER_IBAN, 15, "Her Mother")
         await refund_client.refund(ada)
         for _ in range(2):
             assert await destinations(platform, ada) == [(IBAN, 1000, False), (OTHER_IBAN, 1500, False)]
-            page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
+            page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], holder=1)}?lang=en")).text
             assert "DE89 … 3000 (€10), FR14 … 2606 (€15)" in page
             text = await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
-            assert (IBAN in text, OTHER_IBAN in text, "Not the account that paid" in text) == (
-                True,
-                True,
-                False,
-            )
+            assert IBAN in text
+            assert OTHER_IBAN in text
+            assert "Not the account that paid" not in text
             await refund_client.make()
 
 
@@ -106,7 +105,8 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
         assert await refund_client.transfers(second) == [(OTHER_IBAN, "25.00")]
         await platform.organizer.post(f"{refund_client.path}/refund-files/{second['id']}/sent")
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
-        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, 0)
+        assert await refund_client.due(ada) == 0
+        assert await refund_client.due(bo) == 0
 
 
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():

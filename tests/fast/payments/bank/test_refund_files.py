@@ -62,16 +62,16 @@ def test_file_is_schema_valid_for_any_name(schema, bic):
     )
     schema.validate(content.decode())
     transfers = transfers_in(content)
-    assert [transfer[0] for transfer in transfers] == [
+    assert [name for name, *_ in transfers] == [
         "Ada", "Muller + Son / GmbH", "L" * 70, "LiXiaoLong", "NOTPROVIDED", "a b c",
     ]  # fmt: skip
-    assert [transfer[2] for transfer in transfers] == ["0.02", "0.11", "1.01", "10.01", "100.01", "1000.01"]
+    assert [amount for _, _, amount, _ in transfers] == ["0.02", "0.11", "1.01", "10.01", "100.01", "1000.01"]
     root = ElementTree.fromstring(content)
     assert {element.text for element in root.iterfind(".//CtrlSum", NAMESPACES)} == {"1111.17"}
 
 
 def test_sepa_text_is_ascii_without_outer_or_double_slashes():
-    assert sepa_text("//Zürich—Île//Ø_ß/", 99) == "Zurich-Ile/O-ss"
+    assert sepa_text("//Zürich—Île//Ø_ß/", max_chars=99) == "Zurich-Ile/O-ss"
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_sepa_text_is_ascii_without_outer_or_double_slashes():
 )
 def test_names_are_transliterated(name, spelled):
     """Banks compare the name with the account holder's."""
-    assert sepa_text(name, 70) == spelled
+    assert sepa_text(name, max_chars=70) == spelled
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema,
         second = await refund_client.make()
         assert second["people"] == 1
         assert (await refund_client.make())["type"].endswith("no_refund_by_file")
-        assert [refund[3] for refund in await refund_client.owed()] == [first["id"], second["id"]]
+        assert [file_id for *_, file_id in await refund_client.owed()] == [first["id"], second["id"]]
 
         content = (await platform.organizer.get(f"{refund_client.path}/refund-files/{first['id']}")).content
         schema.validate(content.decode())
@@ -135,14 +135,15 @@ async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema,
         responses = await asyncio.gather(*(platform.organizer.post(sent_path) for _ in range(3)))
         assert any(response.is_success for response in responses)
         assert (await platform.organizer.post(sent_path)).json()["state"] == "sent"
-        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, -2500)
+        assert await refund_client.due(ada) == 0
+        assert await refund_client.due(bo) == -2500
         assert (
             await platform.organizer.get(f"{refund_client.path}/refund-files/{first['id']}")
         ).status_code == 409
         assert (
             await platform.organizer.delete(f"{refund_client.path}/refund-files/{first['id']}")
         ).status_code == 409
-        assert [refund[0] for refund in await refund_client.owed()] == ["Bo"]
+        assert [name for name, *_ in await refund_client.owed()] == ["Bo"]
 
 
 async def test_refunds_of_a_discarded_file_go_into_the_next_file():
@@ -172,7 +173,8 @@ async def test_manual_refund_makes_a_rules_10_file_outdated():
         assert refused.json()["type"].endswith("refund_file_outdated")
         sent = (await platform.organizer.post(f"{path}/sent")).json()
         assert sent["refused"] == [ada["id"]]
-        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, 0)
+        assert await refund_client.due(ada) == 0
+        assert await refund_client.due(bo) == 0
 
 
 async def test_erasure_removes_the_refund_account():
@@ -188,7 +190,7 @@ async def test_account_entered_on_the_order_page_is_validated_and_masked():
     async with running_platform() as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await refund_client.paid("Ada")
-        link = platform.service.base.signer.link(ada["id"], 1)
+        link = platform.service.base.signer.link(ada["id"], holder=1)
         assert 'name="iban"' not in (await platform.public.get(f"/r/{link}")).text
         await refund_client.cancel(ada)
         text = (await platform.public.get(f"/r/{link}")).text
@@ -196,7 +198,8 @@ async def test_account_entered_on_the_order_page_is_validated_and_masked():
         assert "Which account should a refund by bank transfer go to?" in text
         path, form = f"/r/{link}/refund-account", {"account_holder": "Ada", "iban": IBAN[:-1] + "1"}
         response = await platform.public.post(path, data=form)
-        assert (response.status_code, "not a valid IBAN" in response.text) == (422, True)
+        assert response.status_code == 422
+        assert "not a valid IBAN" in response.text
         assert "Please check the marked fields." in response.text and "'errors'" not in response.text
         response = await platform.public.post(path, data=form | {"iban": IBAN})
         assert response.status_code == 303
@@ -212,12 +215,13 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.refund(ada)
         file = await refund_client.make()
-        link = platform.service.base.signer.link(ada["id"], 1)
+        link = platform.service.base.signer.link(ada["id"], holder=1)
         page = (await platform.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER_IBAN}
         response = await platform.public.post(f"/r/{link}/refund-account", data=typed)
-        assert (response.status_code, "can no longer be changed" in response.text) == (409, True)
+        assert response.status_code == 409
+        assert "can no longer be changed" in response.text
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await platform.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         stored = await platform.ledger.registration(ada["id"])
@@ -225,7 +229,9 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
             BankAccount("Ada", OTHER_IBAN), "ada@example.org", (), by_organizer=False, in_registrations=False
         )
         accounts = platform.service.base.stores.refund_accounts
-        await accounts.save_entered("acme", order_of(stored), stored.box.key_id, entered, 1)  # a racing write
+        await accounts.save_entered(
+            "acme", order_of(stored), stored.box.key_id, entered, now_ms=1
+        )  # a racing write
         assert (await platform.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await refund_client.owed())[0][2] == IBAN
         await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
@@ -239,7 +245,7 @@ async def test_order_page_explains_the_refund_at_each_stage():
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **full_refund))
         ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
         pages = [
-            f"/r/{platform.service.base.signer.link(registration['id'], 1)}?lang=en"
+            f"/r/{platform.service.base.signer.link(registration['id'], holder=1)}?lang=en"
             for registration in (ada, bo)
         ]
 
@@ -284,7 +290,7 @@ async def test_every_refund_in_a_file_has_a_name():
     async with running_platform() as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
-        await refund_client.import_transfer(ada, IBAN, 25, payer="")
+        await refund_client.import_transfer(ada, IBAN, euros=25, payer="")
         await refund_client.refund(ada)
         path = f"/v1/registrations/{ada['id']}/refund-account"
         response = await platform.organizer.put(path, json={"account_holder": "😀", "iban": OTHER_IBAN})

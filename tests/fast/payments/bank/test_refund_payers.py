@@ -45,10 +45,16 @@ async def enter_account(platform, ref, iban):
 
 
 async def refund_balances(platform, registration):
-    """Return the undecided, owed, sending and refunded amounts."""
+    """Return the registration's non-zero refund amounts in cents, by state."""
     stored = await platform.ledger.registration(registration["id"])
     statement = statement_of((await platform.ledger.event(stored.event)).event, stored)
-    return statement.undecided_minor, statement.owed_minor, statement.sending_minor, statement.refunded_minor
+    amounts = {
+        "undecided": statement.undecided_minor,
+        "owed": statement.owed_minor,
+        "sending": statement.sending_minor,
+        "refunded": statement.refunded_minor,
+    }
+    return {state: cents for state, cents in amounts.items() if cents != 0}
 
 
 async def upgrade_to_rules_11(platform):
@@ -76,26 +82,26 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.refund(ada)
         file = await refund_client.make()
-        assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
+        assert await refund_balances(platform, ada) == {"sending": 2500}
         by_hand = await platform.organizer.post(
             f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -2500}
         )
         assert by_hand.json()["type"].endswith("refund_in_progress")
         await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
-        assert await refund_balances(platform, ada) == (0, 2500, 0, 0)
+        assert await refund_balances(platform, ada) == {"owed": 2500}
         await platform.organizer.post(
             f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
         )
-        assert await refund_balances(platform, ada) == (0, 0, 0, 2500)
+        assert await refund_balances(platform, ada) == {"refunded": 2500}
 
 
 @pytest.mark.parametrize("appended", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize(
     ("step", "expected", "states"),
     [
-        ("make", (0, 0, 2500, 0), ["open"]),
-        ("sent", (0, 0, 0, 2500), ["sent"]),
-        ("discard", (0, 2500, 0, 0), []),
+        ("make", {"sending": 2500}, ["open"]),
+        ("sent", {"refunded": 2500}, ["sent"]),
+        ("discard", {"owed": 2500}, []),
     ],
 )
 async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
@@ -155,20 +161,24 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
         refund_client, stores = await open_event_with_refund_client(platform), platform.service.base.stores
         ada = await refund_client.paid("Ada", IBAN)
         await refund_client.cancel(ada)
-        old = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
+        legacy_files = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         account = (await accounts.get("acme", ada["id"])).value
         entry = {"registration": ada["id"], "amount_minor": 2500, "money": "", "account": account}
-        await old.add(old.new("acme", "refund-1", {"entries": [entry]}, 1, event=refund_client.event))
+        await legacy_files.add(
+            legacy_files.new("acme", "refund-1", {"entries": [entry]}, 1, event=refund_client.event)
+        )
         assert await refund_client.owed() == [("Ada", 2500, IBAN, "refund-1")]
         await upgrade_to_rules_11(platform)
         await platform.service.features.bank_refunds.files.schedule_old_files()
         await platform.service.features.bank_refunds.files.work.run_round()
-        assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
+        assert await refund_balances(platform, ada) == {"sending": 2500}
         assert await refund_client.transfers({"id": "refund-1"}) == [(IBAN, "25.00")]
         path = f"{refund_client.path}/refund-files/refund-1"
         await (platform.organizer.post(f"{path}/sent") if is_sent else platform.organizer.delete(path))
-        assert await refund_balances(platform, ada) == ((0, 0, 0, 2500) if is_sent else (2500, 0, 0, 0))
+        assert await refund_balances(platform, ada) == (
+            {"refunded": 2500} if is_sent else {"undecided": 2500}
+        )
         assert not (await stores.refund_files.records.get("acme", "refund-1")).value.entries[0].refused
 
 
@@ -193,11 +203,11 @@ async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
 
 @pytest.mark.parametrize(("rules_version", "sizes"), [(10, [1, 1]), (11, [2])])
 async def test_two_accounts_get_their_own_money(rules_version, sizes):
-    """Rules 10 have one entry for a registration, so they need two files."""
+    """Under rules version 10, a file has one entry per registration, so two files are needed."""
     async with running_platform(rules_version=rules_version) as platform:
         refund_client = await open_event_with_refund_client(platform)
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
-        await refund_client.import_transfer(ada, IBAN, 10)
+        await refund_client.import_transfer(ada, IBAN, euros=10)
         await refund_client.import_transfer(ada, OTHER_IBAN, 15, "Her Mother")
         await refund_client.refund(ada)
         assert await refund_client.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER_IBAN, None)]
@@ -219,8 +229,8 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     """The new holder's account is only for their own money. The payer can enter another one."""
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await order_by_transfer(platform, refund_client.event, "Ada", 2)
-        await refund_client.import_transfer(ada, IBAN, 50)
+        ada = await order_by_transfer(platform, refund_client.event, "Ada", seats=2)
+        await refund_client.import_transfer(ada, IBAN, euros=50)
         path = f"/v1/registrations/{ada['id']}"
         await platform.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})
         await refund_client.waive_fee(ada)
@@ -236,7 +246,7 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         )
         assert for_ada.json()["type"].endswith("organizers_only")
         assert (
-            await enter_account(platform, platform.signer.order_link(ada["id"], 1), THIRD_IBAN)
+            await enter_account(platform, platform.signer.order_link(ada["id"], holder=1), THIRD_IBAN)
         ).status_code == 204
         await refund_client.refund(ada)
         assert await refund_client.transfers(await refund_client.make()) == [(THIRD_IBAN, "50.00")]
@@ -294,11 +304,9 @@ async def test_refund_to_a_different_account_is_flagged_until_erasure():
         assert refund["paid_from"] == [{"account_holder": "Ada Löwe", "iban": IBAN}]
         for path in (page, f"/console/events/{refund_client.event}/people/{ada['id']}"):
             text = await member.open(path)
-            assert ("Not the account that paid" in text, IBAN in text, OTHER_IBAN in text) == (
-                True,
-                True,
-                True,
-            )
+            assert "Not the account that paid" in text
+            assert IBAN in text
+            assert OTHER_IBAN in text
         entries = (await platform.organizer.get(history)).json()["items"]
         assert [(entry["by"], entry["iban"], entry["paid_from"]) for entry in entries if "iban" in entry] == [
             ("registrant", OTHER_IBAN, [IBAN])
@@ -324,7 +332,8 @@ async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
         refund_client, ada, file, other_date = await file_refund_for_cancelled_date(platform)
         if made_under == 10:
             refused = await submit_date_change(platform, await link_of(platform, ada), other_date)
-            assert (refused.status_code, "in a bank file" in refused.text) == (409, True)
+            assert refused.status_code == 409
+            assert "in a bank file" in refused.text
             await upgrade_to_rules_11(platform)
         assert (
             await submit_date_change(platform, await link_of(platform, ada), other_date)
@@ -334,7 +343,7 @@ async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
         assert not (
             await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
         ).json()["refused"]
-        assert await refund_balances(platform, ada) == (0, 0, 0, 2500)
+        assert await refund_balances(platform, ada) == {"refunded": 2500}
 
 
 async def test_paying_and_entered_accounts_follow_a_rebooking():
@@ -396,7 +405,7 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
         refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", paid_from)
         path = f"/v1/registrations/{ada['id']}"
-        for document in await platform.documents.documents(Selection("acme", "paying-account"), 10):
+        for document in await platform.documents.documents(Selection("acme", "paying-account"), limit=10):
             await platform.documents.remove("acme", document.kind, document.id)
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
         if entered_under == 10:
@@ -414,7 +423,8 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
         text = await (await sign_in()).open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         assert ("Not the account that paid" in text) == (not paid_from)
         text = (await platform.public.get(f"/r/{bo}")).text
-        assert ("… 3000" in text, "is refunded to them" in text) == (False, bool(paid_from))
+        assert "… 3000" not in text
+        assert ("is refunded to them" in text) == bool(paid_from)
         assert await refund_client.transfers(await refund_client.make()) == [
             (paid_from or OTHER_IBAN, "25.00")
         ]
@@ -425,10 +435,10 @@ async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.paid("Ada", IBAN)
-        seat = ada["seats"][0]["number"]
-        body = {"contact": person("Bo")["contact"], "seat": seat}
+        ticket_number = ada["seats"][0]["number"]
+        body = {"contact": person("Bo")["contact"], "seat": ticket_number}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
-        await refund_client.refund({"id": received_id(ada["id"], seat)})
+        await refund_client.refund({"id": received_id(ada["id"], ticket_number)})
         file = await platform.organizer.get(
             f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
         )

@@ -57,13 +57,15 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
         assert [await importer.results(row) for _ in range(2)] == [["returned_refund"]] * 2
         (question,) = await importer.questions()
         text = await member.open("/console/finances")
-        assert ("a refund that the bank returned" in text, ">Assign<" in text) == (True, False)
+        assert "a refund that the bank returned" in text
+        assert ">Assign<" not in text
         await member.send({"action": "record", "payment": question["id"]})
         if marked == "after":
             await mark_returned(platform, file)
         assert await refund_client.owed() == [("Ada", 2500, None, None)]
         assert (await platform.organizer.get(f"{file}/transfers")).json()["items"][0]["returned"]
-        assert (await importer.results(row), await importer.questions()) == (["known"], [])
+        assert await importer.results(row) == ["known"]
+        assert await importer.questions() == []
 
 
 async def test_each_credit_returns_its_own_refund():
@@ -90,7 +92,8 @@ async def test_other_credits_from_the_account_are_payments():
         assert results == ["too_much", "recorded", "returned_refund"]
         (question,) = [item for item in await importer.questions() if item["reason"] == "returned_refund"]
         await importer.answer(question, parts=[{"registration": cy["id"], "amount_minor": 2500}])
-        assert (await importer.paid(bo, cy), await refund_client.owed()) == ([2500, 2500], [])
+        assert await importer.paid(bo, cy) == [2500, 2500]
+        assert await refund_client.owed() == []
 
 
 async def test_the_account_of_a_returned_refund_must_be_entered_anew():
@@ -100,8 +103,9 @@ async def test_the_account_of_a_returned_refund_must_be_entered_anew():
         for _ in range(2):
             await mark_returned(platform, file)
             assert (await refund_client.make())["type"].endswith("no_refund_by_file")
-            page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
-            assert ('name="iban"' in page, "DE89 … 3000" in page) == (True, False)
+            page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], holder=1)}?lang=en")).text
+            assert 'name="iban"' in page
+            assert "DE89 … 3000" not in page
             await enter_account(platform, ada, IBAN)
             await mark_returned(platform, file)
             assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
@@ -122,4 +126,5 @@ async def test_the_mail_about_a_returned_refund_asks_for_an_account():
         await mail_harness.mails()
         await mark_returned(mail_harness.platform, file)
         text = (await mail_harness.mails())["ada"]
-        assert ("Please enter an account" in text, "do not need to do anything" in text) == (True, False)
+        assert "Please enter an account" in text
+        assert "do not need to do anything" not in text

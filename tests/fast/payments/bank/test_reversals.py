@@ -67,10 +67,8 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
             assert await importer.results(ROW_WITHOUT_REFERENCE) == ["reversed"]
             await assign(importer, right)
             assert (await reverse(platform, wrong, key)).status_code == 200
-            assert (await importer.results(ROW_WITHOUT_REFERENCE), await importer.questions()) == (
-                ["known"],
-                [],
-            )
+            assert await importer.results(ROW_WITHOUT_REFERENCE) == ["known"]
+            assert await importer.questions() == []
             assert await importer.paid(wrong, right) == [0, 2500]
         refund_client = RefundFileClient(platform, bo["event"])
         await refund_client.refund(bo)
@@ -117,7 +115,8 @@ async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypat
         importer, ada, _ = await wrongly_assigned(platform)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
         assert (await reverse(platform, ada)).json()["type"].endswith("upgrade_in_progress")
-        assert (await importer.paid(ada), await importer.questions()) == ([2500], [])
+        assert await importer.paid(ada) == [2500]
+        assert await importer.questions() == []
 
 
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
@@ -148,10 +147,8 @@ async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_rever
         await importer.results(ROW_WITHOUT_REFERENCE)
         (question,) = await importer.questions()
         await importer.answer(question, "dismiss")
-        assert (await importer.results(ROW_WITHOUT_REFERENCE), await importer.questions()) == (
-            ["dismissed"],
-            [],
-        )
+        assert await importer.results(ROW_WITHOUT_REFERENCE) == ["dismissed"]
+        assert await importer.questions() == []
 
 
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():

@@ -64,7 +64,8 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
     )
     importer = StatementImporter(platform)
     dry_run = await importer.send(file, "?dry_run=true")
-    assert (await importer.paid(ada, bob), await importer.questions()) == ([0, 0], [])
+    assert await importer.paid(ada, bob) == [0, 0]
+    assert await importer.questions() == []
     report = await importer.send(file)
     assert [(row["row"], row["result"], row.get("event", {}).get("id")) for row in report["payments"]] == [
         (2, "recorded", ada["event"]),
@@ -186,10 +187,8 @@ async def test_an_interrupted_import_is_completed_by_the_same_file(platform, mon
         failed = await platform.organizer.post("/v1/bank-statements", content=statement(*rows), headers=CSV)
     assert failed.status_code == 503
     assert await StatementImporter(platform).results(*rows) == ["recorded", "no_reference"]
-    assert (
-        await StatementImporter(platform).paid(ada),
-        len(await StatementImporter(platform).questions()),
-    ) == ([2500], 1)
+    assert await StatementImporter(platform).paid(ada) == [2500]
+    assert len(await StatementImporter(platform).questions()) == 1
 
 
 async def test_reimport_stores_the_account_that_an_interrupted_import_missed(platform, monkeypatch):
@@ -240,7 +239,7 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
 async def test_old_reference_matches_after_two_rebookings(platform, sent_to):
     """`sent_to` is the index of the event for which the statement is imported, or None for all events."""
     _, events = await create_rebookable_series(platform, **PRICED)
-    first = await order_by_transfer(platform, events[0], "Ada", 2)
+    first = await order_by_transfer(platform, events[0], "Ada", seats=2)
     rows = [f"2026-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
     importer = StatementImporter(platform, "" if sent_to is None else events[sent_to])
     assert await StatementImporter(platform).results(rows[0]) == ["recorded"]
@@ -295,7 +294,8 @@ async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(platfo
     )
     await one_event.results(row)
     await one_event.answer((await one_event.questions())[0], "dismiss")
-    assert (await one_event.results(row), await all_events.results(row)) == (["dismissed"], ["no_reference"])
+    assert await one_event.results(row) == ["dismissed"]
+    assert await all_events.results(row) == ["no_reference"]
     await all_events.answer((await all_events.questions())[0])
     assert await all_events.paid(ada, bob) == [0, 5000]
 
@@ -362,7 +362,7 @@ async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
     orders = [await create_order(platform, f"Guest{number}") for number in range(6)]
     reads = Counter()
 
-    def counted(store, name):
+    def count_calls(store, name):
         method = getattr(store, name)
 
         async def call(*args, **options):
@@ -371,10 +371,10 @@ async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
 
         monkeypatch.setattr(store, name, call)
 
-    counted(platform.ledger, "registrations")
-    counted(platform.ledger, "decision")
+    count_calls(platform.ledger, "registrations")
+    count_calls(platform.ledger, "decision")
     await platform.service.base.journal.catch_up()  # its observers read documents too
-    counted(platform.documents, "documents")
+    count_calls(platform.documents, "documents")
     rows = [
         f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
     ]

@@ -37,23 +37,23 @@ async def event_importer():
 
 async def downgrade_records_to_0_7(platform):
     """Rewrite the stored records in the format of 0.7.0, which uses the same ids."""
-    for document in await platform.documents.documents(Selection("acme", "bank-payment"), 100):
+    for document in await platform.documents.documents(Selection("acme", "bank-payment"), limit=100):
         await platform.documents.remove("acme", document.kind, document.id)
     questions = RecordStore(
         platform.documents, platform.signer, platform.entropy, "payment-question", UnmatchedPayment
     )
-    for record in await questions.page("acme", 100):
+    for record in await questions.page("acme", limit=100):
         await questions.change(record, msgspec.structs.replace(record.value, payment_key="", events=[]))
     answers = RecordStore(platform.documents, platform.signer, platform.entropy, "payment-answer", bytes)
-    for record in await answers.page("acme", 100):
+    for record in await answers.page("acme", limit=100):
         await answers.change(record, b"")
     accounts = platform.service.base.stores.refund_accounts
     for event in await platform.ledger.event_ids("acme"):
-        for registration in await platform.ledger.registrations(Filter(event), -1, 100):
+        for registration in await platform.ledger.registrations(Filter(event), after=-1, limit=100):
             payments = registration.account.payments if registration.account else ()
             references = [payment.reference for payment in payments]
             for reference, account in (await accounts.paying("acme", references)).items():
-                await accounts.save_for_registration("acme", registration, account, 1, entered=False)
+                await accounts.save_for_registration("acme", registration, account, now_ms=1, entered=False)
                 await platform.documents.remove("acme", "paying-account", reference)
 
 
@@ -64,7 +64,12 @@ async def test_payment_ids_match_release_0_7(event_importer):
     params, output = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"})), io.BytesIO()
     read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
     payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
-    ids = IdAllocator(event_importer.platform.ledger, "acme", [], QuestionIndex({}, {}, set(), {}, set()))
+    ids = IdAllocator(
+        event_importer.platform.ledger,
+        "acme",
+        [],
+        QuestionIndex(open={}, answers={}, legacy_events=set(), reopened={}, dismissed_reversals=set()),
+    )
     assert [await ids.reserve(IdGroup.of(payment, event, "reg_1")) for payment in payments] == [
         ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
         ("cmd_54fb3e85743c80c7b54dc67bb5e65e38", "pay_48b745e2ba94679abbf137a7d3f7bf89"),
@@ -124,11 +129,9 @@ async def test_open_questions_of_0_7_are_not_asked_twice(event_importer):
     assert await all_events.results(row) == ["no_reference"]
     (question,) = await all_events.questions()
     assert (await all_events.answer(question)).is_success
-    assert (await other.questions(), await other.results(row), await other.paid(ada)) == (
-        [],
-        ["known"],
-        [2500],
-    )
+    assert await other.questions() == []
+    assert await other.results(row) == ["known"]
+    assert await other.paid(ada) == [2500]
 
 
 @pytest.mark.parametrize(
@@ -140,7 +143,7 @@ async def test_answered_questions_of_0_7_stay_answered(
 ):
     """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
     platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
-    await order_by_transfer(platform, event_importer.event, "Ada", 2)
+    await order_by_transfer(platform, event_importer.event, "Ada", seats=2)
     await event_importer.results(row)
     await downgrade_records_to_0_7(platform)
     await event_importer.answer((await event_importer.questions())[0], action)
@@ -177,7 +180,8 @@ async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, a
     elif first == "answer":
         await all_events.answer(leftover, parts=[{"registration": ada["id"], "amount_minor": 2500}])
     assert [await importer.results(row) for importer in (later, all_events, other)] == [["known"]] * 3
-    assert (await all_events.questions(), await all_events.paid(ada)) == ([], [2500])
+    assert await all_events.questions() == []
+    assert await all_events.paid(ada) == [2500]
 
 
 @pytest.mark.parametrize("is_reversed", [False, True])
@@ -199,4 +203,5 @@ async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(
                 body = {"amount_minor": -2500, "mistaken": True}
                 await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
         await downgrade_records_to_0_7(platform)
-        assert (await event_importer.paid(ada), len(await other.questions())) == ([0], 1)
+        assert await event_importer.paid(ada) == [0]
+        assert len(await other.questions()) == 1

@@ -85,11 +85,11 @@ MT940 = """:20:STARTUMS
 
 def camt(text=ADA_REFERENCE, side="CRDT", status="BOOK", version="02", booking="X1", name="Zoë Löwe"):
     """A CAMT file with one entry."""
-    new = int(version) > 6
+    has_nested_elements = int(version) > 6
     return CAMT.format(
         text=text, side=side, version=version, id=booking,
-        status=f"<Sts><Cd>{status}</Cd></Sts>" if new else f"<Sts>{status}</Sts>",
-        name=f"<Pty><Nm>{name}</Nm></Pty>" if new else f"<Nm>{name}</Nm>",
+        status=f"<Sts><Cd>{status}</Cd></Sts>" if has_nested_elements else f"<Sts>{status}</Sts>",
+        name=f"<Pty><Nm>{name}</Nm></Pty>" if has_nested_elements else f"<Nm>{name}</Nm>",
     )  # fmt: skip
 
 

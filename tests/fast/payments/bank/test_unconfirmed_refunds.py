@@ -21,7 +21,7 @@ from veltrix.domain.notices import buyer_notices
 TWO_DAYS_TO_PAY = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"days": 2}}}
 
 
-async def confirm(refund_client, sent, *registrations):
+async def confirm(refund_client, *registrations, sent):
     """State whether the refunds of these registrations (by default, all) were already sent."""
     chosen = (
         {"registrations": [registration["id"] for registration in registrations]} if registrations else {}
@@ -55,15 +55,14 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
         await refund_client.refund(cy)
         assert (await refund_client.make())["people"] == 1
         for _ in range(2):
-            await confirm(refund_client, True, ada)
-        assert (
-            await refund_client.due(ada),
-            await refund_client.due(bo),
-            await count_unconfirmed(refund_client),
-        ) == (0, -2500, 1)
-        await confirm(refund_client, False)
-        await confirm(refund_client, True)
-        assert (await refund_client.due(bo), await count_unconfirmed(refund_client)) == (-2500, 0)
+            await confirm(refund_client, ada, sent=True)
+        assert await refund_client.due(ada) == 0
+        assert await refund_client.due(bo) == -2500
+        assert await count_unconfirmed(refund_client) == 1
+        await confirm(refund_client, sent=False)
+        await confirm(refund_client, sent=True)
+        assert await refund_client.due(bo) == -2500
+        assert await count_unconfirmed(refund_client) == 0
         assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
         assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
@@ -94,7 +93,7 @@ async def test_another_restore_asks_again():
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         await refund_client.refund(await refund_client.paid("Ada", IBAN))
         await simulate_restore(platform)
-        await confirm(refund_client, False)
+        await confirm(refund_client, sent=False)
         await simulate_restore(platform)
         assert await count_unconfirmed(refund_client) == 1
 
@@ -110,9 +109,11 @@ async def test_a_previous_holder_gets_no_second_mail():
         assert (await platform.organizer.post(path, json={"contact": person("Bo")["contact"]})).is_success
         await refund_client.refund(ada)
         await simulate_restore(platform)
-        await confirm(refund_client, True)
-        last = (await platform.ledger.facts(0, 0, 1_000))[-1].fact
-        assert (len(last.entries), buyer_notices(last), await refund_client.refunds()) == (1, [], [])
+        await confirm(refund_client, sent=True)
+        last = (await platform.ledger.facts(partition=0, after_seq=0, limit=1_000))[-1].fact
+        assert len(last.entries) == 1
+        assert buyer_notices(last) == []
+        assert await refund_client.refunds() == []
 
 
 async def test_a_short_hold_is_extended_without_a_mail():
@@ -154,12 +155,14 @@ async def test_organizer_confirms_refunds_in_the_console():
         assert "2 refunds may have been sent" in overview
         assert "Import your bank files since then again" in overview
         page = await owner.open(f"/console/events/{refund_client.event}/payments/refunds")
-        assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (True, False)
+        assert "Were these refunds already sent?" in page
+        assert "Create refund file" not in page
         assert "Refunds to send" not in page
         await owner.send({"action": "were_sent", "registrations": ada["id"], "money": "€25.00"})
         assert owner.confirmation.startswith("Did the bank send €25.00?")
         page = await owner.send({"action": "were_not_sent"})
-        assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (False, True)
+        assert "Were these refunds already sent?" not in page
+        assert "Create refund file" in page
         assert "Refunds to send" in page
         assert await refund_client.owed() == [("Bo", 2500, IBAN, None)]
 

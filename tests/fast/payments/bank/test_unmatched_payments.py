@@ -164,7 +164,7 @@ async def test_erasure_removes_payer_and_text_from_a_question(payments_client: E
 async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(
     payments_client: EventPaymentsClient,
 ):
-    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada", 2)
+    ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada", seats=2)
     path = f"/v1/registrations/{ada['id']}/transfer"
     gift = {"seat": ada["seats"][1]["number"], "contact": {"name": "Cleo", "email": "cleo@example.org"}}
     response = await payments_client.platform.organizer.post(path, json=gift)
@@ -187,7 +187,8 @@ async def test_transfer_for_another_event_creates_no_question(payments_client: E
     report = await payments_client.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["other_event"]
     assert (report["summary"]["other_events"], report["payments"][0]["other_event"]["id"]) == (1, other.event)
-    assert (await payments_client.questions(), await payments_client.balance(ada)) == ([], ("held", 0, 2500))
+    assert await payments_client.questions() == []
+    assert await payments_client.balance(ada) == ("held", 0, 2500)
     report = await other.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["recorded"]
 
@@ -197,7 +198,7 @@ async def test_one_transfer_for_two_events_is_recorded_in_parts(payments_client:
         payments_client.platform, await payments_client.platform.open_event(**TERMS, slug="spring")
     )
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
-    bo = await order_by_transfer(payments_client.platform, other.event, "Bo", 2)
+    bo = await order_by_transfer(payments_client.platform, other.event, "Bo", seats=2)
     for event_client, registration, owed_minor in ((payments_client, ada, 2500), (other, bo, 5000)):
         await event_client.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
         (question,) = await event_client.questions()
@@ -272,7 +273,8 @@ async def test_real_payment_for_test_mode_tickets_is_refused_until_cancellation(
         await payments.send(f"{reference};0,01")
         (question,) = await payments.questions()
         refused = await payments.answer(question)
-        assert (refused.status_code, "test tickets" in refused.text) == (422, True)
+        assert refused.status_code == 422
+        assert "test tickets" in refused.text
         assert (await platform.organizer.get(path)).json()["registration"]["practice"] is True
         assert (await platform.organizer.post(f"{path}/cancel")).is_success
         recorded = await payments.answer(question, parts=[{"registration": registration, "amount_minor": 1}])

@@ -26,13 +26,13 @@ async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
         ada = await shop.buy("Ada")
         await shop.skip_days(30)
         await shop.books(MARCH)
-        first = await shop.connect("rk_live_2", unreadable_resources=unreadable)
+        first_provider = await shop.connect("rk_live_2", unreadable_resources=unreadable)
         shop.double.record_transaction("charge", 10_000)
         shop.double.moved[0].at_s = 1
         await shop.buy("Bo", 2)
         await shop.cancel(ada)
-        first.refund_in_dashboard(ada.page, 100)
-        shop.double.notices += first.notices
+        first_provider.refund_in_dashboard(ada.page, 100)
+        shop.double.notices += first_provider.notices
         await shop.settle()
         books = await shop.books(APRIL)
         assert balance(books) == {
@@ -40,7 +40,7 @@ async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
             "Of": 149,
         }  # fmt: skip
         assert [row[2] * 100 for row in books.sheet("Provider balance")[-2:]] == [
-            first.balance,
+            first_provider.balance,
             shop.double.balance,
         ]
         assert await shop.differences() == []
@@ -108,9 +108,12 @@ async def test_payouts_of_an_earlier_account_stay_readable():
     """The last payout arrives after the switch. A revoked key hides only its own payouts."""
     async with restorable_shop() as shop:
         await shop.buy("Ada")
-        first = await shop.connect("rk_live_2")
-        first.listed = 2
-        payouts = [double.pay_out("eur").id for double in (first, first, first, shop.double)]
+        first_provider = await shop.connect("rk_live_2")
+        first_provider.listed = 2
+        payouts = [
+            double.pay_out("eur").id
+            for double in (first_provider, first_provider, first_provider, shop.double)
+        ]
         for limit in (1, 10):
             listed, cursor = [], ""
             while cursor is not None:
@@ -123,7 +126,7 @@ async def test_payouts_of_an_earlier_account_stay_readable():
         assert (
             ",2500," in (await shop.platform.organizer.get(f"/v1/payouts/{payouts[0]}/file?format=csv")).text
         )
-        first.secret = "rk_live_rolled"
+        first_provider.secret = "rk_live_rolled"
         assert [payout["id"] for payout in (await shop.get("/v1/payouts"))["items"]] == payouts[-1:]
 
 
@@ -131,15 +134,15 @@ async def test_payouts_of_an_earlier_account_stay_readable():
 async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
     """A test checkout would issue a valid ticket without real money."""
     async with restorable_shop() as shop:
-        live = await shop.connect("rk_test_1")
+        live_provider = await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
         path = f"/v1/registrations/{ada.id}/online-payments"
         assert (await shop.platform.organizer.post(path, json={})).json()["mode"] == "test"
-        test, shop.double = shop.double, live
+        test_provider, shop.double = shop.double, live_provider
         await shop.save_account()
         assert (await shop.platform.organizer.post(path, json={})).json()["mode"] == "live"
-        assert "open" not in {page.state for page in test.payments.values()}
+        assert "open" not in {page.state for page in test_provider.payments.values()}
 
 
 @pytest.mark.parametrize(("provider", "key"), [("stripe", "rk_test_1"), ("mollie", "test_1")])
@@ -147,14 +150,14 @@ async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
 async def test_a_test_page_that_is_paid_after_the_live_key_is_saved_pays_for_nothing(provider, key):
     """The buyer still has the page open, and Mollie cannot close it."""
     async with restorable_shop(provider) as shop:
-        live = await shop.connect(key)
+        live_provider = await shop.connect(key)
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
         path = f"/v1/registrations/{ada.id}"
         await shop.platform.organizer.post(f"{path}/online-payments", json={})
-        test, shop.double = shop.double, live
+        test_provider, shop.double = shop.double, live_provider
         await shop.save_account()
-        test.pay(list(test.payments)[-1])
+        test_provider.pay(list(test_provider.payments)[-1])
         await shop.skip_days(1)
         assert (await shop.get(path))["registration"]["payment"]["due_minor"] == 1000
         assert (await shop.platform.organizer.post(f"{path}/online-payments", json={})).json()[
@@ -165,10 +168,10 @@ async def test_a_test_page_that_is_paid_after_the_live_key_is_saved_pays_for_not
 @in_simulated_time
 async def test_change_feed_distinguishes_test_money_from_revenue():
     async with restorable_shop() as shop:
-        live = await shop.connect("rk_test_1")
+        live_provider = await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
         await shop.refund(ada, 1000)
-        shop.double = live
+        shop.double = live_provider
         await shop.save_account()
         bo = await shop.buy("Bo")
         changes = (await shop.platform.organizer.get("/v1/changes?expand=registrations")).json()

@@ -42,8 +42,8 @@ FAULTS = [
 
 
 async def set_up(shop):
-    cards = "card" if shop.provider == "stripe" else "creditcard"
-    await shop.save_account(notice_secret="", methods=[cards, "paypal"])
+    card_method = "card" if shop.provider == "stripe" else "creditcard"
+    await shop.save_account(notice_secret="", methods=[card_method, "paypal"])
 
 
 def states(report):
@@ -123,7 +123,12 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
         await set_up(shop)
         report = await follow_instructions(shop)
         assert (reasons_by_unpassed_step(report), report["steps"][-1]["name"]) == ({}, "test_balance")
-        assert [moved.kind for moved in shop.double.moved] == ["charge", "refund", "charge", "dispute"]
+        assert [transaction.kind for transaction in shop.double.moved] == [
+            "charge",
+            "refund",
+            "charge",
+            "dispute",
+        ]
         assert (
             (await shop.get("/v1/journal"))["items"]
             == (await shop.get("/v1/journal/provider"))["items"]
@@ -140,9 +145,11 @@ async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(m
         await shop.connect("rk_test_1")
         await set_up(shop)
         shop.double.signing_secret = "whsec_rolled"
-        listed = shop.double._expanded_transaction
+        original_transaction = shop.double._expanded_transaction
         monkeypatch.setattr(
-            shop.double, "_expanded_transaction", lambda *arguments: listed(*arguments) | {"fee": 0}
+            shop.double,
+            "_expanded_transaction",
+            lambda *arguments: original_transaction(*arguments) | {"fee": 0},
         )
         assert reasons_by_unpassed_step(await follow_instructions(shop)) == {
             "test_webhook": "no_delivery",

@@ -69,7 +69,7 @@ async def test_event_totals_export_and_payout_agree(currency):
     """Two payments of 2505 less a refund of 1001 are 4009. The only known fee, 55, leaves 3954."""
     price = {"amount_minor": 2505, "currency": currency}
     async with running_shop(categories=[{"key": "std", "title": "Standard", "price": price}]) as shop:
-        first = await shop.sell("Ada", 55)
+        first = await shop.sell("Ada", fee_minor=55)
         await shop.sell("Bo")
         await shop.refund(*first, 1001)
         (sums,) = (await shop.get(f"{shop.path}/payment-books")).json()["items"]
@@ -97,10 +97,10 @@ async def test_a_payout_counts_a_failed_refund_once():
     """The provider lists a failed refund as two movements."""
     async with running_shop() as shop:
         await shop.refund(*await shop.sell("Ada"), 500)
-        moved = shop.provider._movements_of
+        original_movements = shop.provider._movements_of
         shop.provider._movements_of = lambda name: [
-            *moved(name),
-            replace([*moved(name)][-1], amount_minor=500),
+            *original_movements(name),
+            replace([*original_movements(name)][-1], amount_minor=500),
         ]
         (payout,) = (await shop.get("/v1/payouts")).json()["items"]
         refunds = (await shop.get(f"/v1/payouts/{payout['id']}")).json()["parts"][-1]
@@ -109,8 +109,10 @@ async def test_a_payout_counts_a_failed_refund_once():
 
 async def test_reconciliation_reports_every_kind_of_difference():
     async with running_shop() as shop:
-        ada, bo, cleo = [await shop.sell(name) for name in ("Ada", "Bo", "Cleo")]
-        await shop.refund(*cleo, 500)
+        (ada_payment, _), (bo_payment, _), (cleo_payment, cleo_registration) = [
+            await shop.sell(name) for name in ("Ada", "Bo", "Cleo")
+        ]
+        await shop.refund(cleo_payment, cleo_registration, 500)
 
         async def reconcile():
             response = await shop.get(
@@ -121,22 +123,22 @@ async def test_reconciliation_reports_every_kind_of_difference():
             return {item["payment"]: item for line in lines for item in line["differences"]}
 
         assert await reconcile() == {}
-        name = next(key for key, page in shop.provider.pages.items() if page.opening.id == ada[0])
+        name = next(key for key, page in shop.provider.pages.items() if page.opening.id == ada_payment)
         del shop.provider.pages[name]
-        page = shop.provider.page_of(bo[0])
+        page = shop.provider.page_of(bo_payment)
         page.orders["x"] = RefundOrder(
-            "x", attempt=1, payment=bo[0], reference="", amount_minor=700, currency="EUR"
+            "x", attempt=1, payment=bo_payment, reference="", amount_minor=700, currency="EUR"
         )
         page.refunds["x"] = ProviderRefund("x", RefundState.DONE)
-        shop.provider.page_of(cleo[0]).refunds.clear()
+        shop.provider.page_of(cleo_payment).refunds.clear()
         other = replace(page.opening, id="pay_" + "9" * 32)
         shop.provider.pages["other"] = Page(other, ProviderPaymentState.PAID)
         differences = await reconcile()
         assert {payment: item["difference"] for payment, item in differences.items()} == {
-            ada[0]: "unknown_there",
-            bo[0]: "refund_missing_here",
-            cleo[0]: "refund_missing_there",
+            ada_payment: "unknown_there",
+            bo_payment: "refund_missing_here",
+            cleo_payment: "refund_missing_there",
             other.id: "unknown_here",
         }
-        assert (differences[bo[0]]["ours_minor"], differences[bo[0]]["theirs_minor"]) == (0, 700)
+        assert (differences[bo_payment]["ours_minor"], differences[bo_payment]["theirs_minor"]) == (0, 700)
         assert all(item["said"] and item["remedy"] for item in differences.values())

@@ -128,7 +128,8 @@ async def test_a_refund_is_sent_once_with_one_mail(rules):
     async with paid_purchase(rules) as ada:
         await ada.refund_ticket()
         await ada.wait_for_worker()
-        assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
+        assert ada.page.refunded_minor == 4000
+        assert await ada.balance() == (4000, 0)
         assert (await notices_of(ada.platform))[NoticeKind.REFUNDED] == 1
         assert await ada.account_refunds() == ([] if rules == 10 else [(RefundStatus.SENT, 4000)])
 
@@ -143,13 +144,14 @@ async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypat
     async with paid_purchase(rules) as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", reject)
-            await cancel_as_attendee(ada.platform, ada.link, 2)
+            await cancel_as_attendee(ada.platform, ada.link, seat=2)
             assert await eventually(ada.owed_amounts) == [4000]
         for amount_minor, owed_minor in ((1000, 3000), (3000, 0)):
             await ada.post("refunds", {"payment": ada.payment, "amount_minor": amount_minor})
             assert await ada.balance() == (4000 + owed_minor, -owed_minor)
             await ada.wait_for_worker()
-            assert (ada.page.refunded_minor, sum(await ada.owed_amounts())) == (4000 - owed_minor, owed_minor)
+            assert ada.page.refunded_minor == 4000 - owed_minor
+            assert sum(await ada.owed_amounts()) == owed_minor
 
 
 @both_rules
@@ -160,7 +162,8 @@ async def test_new_refund_does_not_resend_a_failed_one(rules):
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_refund(ada.provider, ada.payment, 4000)
         await ada.wait_for_worker()
-        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (4000, [4000])
+        assert ada.page.refunded_minor == 4000
+        assert await ada.owed_amounts() == [4000]
 
 
 @both_rules
@@ -183,7 +186,9 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
         monkeypatch.setattr(payments.records, "change", lose_first_failure)
         await ada.fail()
         await ada.wait_for_worker()
-        assert (len(lost), await ada.owed_amounts(), len(ada.page.refunds)) == (1, [4000], 1)
+        assert len(lost) == 1
+        assert await ada.owed_amounts() == [4000]
+        assert len(ada.page.refunds) == 1
 
 
 @both_rules
@@ -197,7 +202,9 @@ async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
             f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
         )
         await ada.wait_for_worker()
-        assert (await ada.balance(), await ada.owed_amounts(), ada.page.refunded_minor) == ((5500, 0), [], 0)
+        assert await ada.balance() == (5500, 0)
+        assert await ada.owed_amounts() == []
+        assert ada.page.refunded_minor == 0
 
 
 @both_rules
@@ -214,7 +221,8 @@ async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
             f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
         )
         await ada.wait_for_worker()
-        assert (await ada.balance(), ada.page.refunded_minor) == ((4000, 0), 0)
+        assert await ada.balance() == (4000, 0)
+        assert ada.page.refunded_minor == 0
 
 
 @both_rules
@@ -224,17 +232,16 @@ async def test_a_failed_refund_of_undecided_money_is_owed(rules):
     Requesting the refund is that decision.
     """
     async with paid_purchase(rules, refund_steps=[], returning=True) as ada:
-        await cancel_as_attendee(ada.platform, ada.link, 2)
+        await cancel_as_attendee(ada.platform, ada.link, seat=2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
         await ada.fail()
         await ada.wait_for_worker()
-        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([4000], 0)
+        assert await ada.owed_amounts() == [4000]
+        assert ada.page.refunded_minor == 0
         await ada.platform.adopt_newest_rules()
         await ada.wait_for_worker()
-        assert (await ada.owed_amounts(), await ada.account_refunds()) == (
-            [4000],
-            [(RefundStatus.FAILED, 4000)],
-        )
+        assert await ada.owed_amounts() == [4000]
+        assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
 
 
 @both_rules
@@ -263,7 +270,8 @@ async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale(rules)
         while await records.change(await records.get("acme", ada.payment), before.value) is None:
             pass
         await ada.wait_for_worker()
-        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (0, [4000])
+        assert ada.page.refunded_minor == 0
+        assert await ada.owed_amounts() == [4000]
 
 
 async def test_only_what_is_owed_counts_as_returned_in_another_way():
@@ -273,7 +281,7 @@ async def test_only_what_is_owed_counts_as_returned_in_another_way():
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
         await ada.fail()
         await ada.wait_for_worker()
-        await cancel_as_attendee(ada.platform, ada.link, 2)
+        await cancel_as_attendee(ada.platform, ada.link, seat=2)
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-2", "on_its_way", "done")
         ada.provider.fail_refund([*ada.page.refunds][-1])
         await ada.wait_for_worker()
@@ -281,7 +289,8 @@ async def test_only_what_is_owed_counts_as_returned_in_another_way():
         await ada.platform.organizer.post(
             f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
         )
-        assert (await ada.balance(), await ada.owed_amounts()) == ((4000, 0), [])
+        assert await ada.balance() == (4000, 0)
+        assert await ada.owed_amounts() == []
 
 
 @both_rules
@@ -310,32 +319,34 @@ async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_r
         registration, link = await create_held_order(platform, event, seats=2)
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
-        seat = (await platform.ledger.registration(registration)).seats[1].number
-        passed = await platform.organizer.post(
-            f"/v1/registrations/{registration}/transfer", json=BO | {"seat": seat}
+        ticket_number = (await platform.ledger.registration(registration)).seats[1].number
+        transferred = await platform.organizer.post(
+            f"/v1/registrations/{registration}/transfer", json=BO | {"seat": ticket_number}
         )
-        assert passed.is_success, passed.text
+        assert transferred.is_success, transferred.text
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel", json={})).is_success
         await send_payment_webhook(platform, payment)
         await wait_for_refund(provider, payment, 5000)
 
 
-@pytest.mark.parametrize("updates", [False, True])
+@pytest.mark.parametrize("upgrade_rules", [False, True])
 @both_rules
-async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, updates):
+async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, upgrade_rules):
     async with paid_purchase(rules, series=True) as ada:
         await ada.refund_ticket()
         await ada.fail()
         await ada.rebook()
-        if updates:
+        if upgrade_rules:
             await ada.platform.adopt_newest_rules()
         await ada.wait_for_worker()
-        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (0, [4000])
+        assert ada.page.refunded_minor == 0
+        assert await ada.owed_amounts() == [4000]
         await ada.platform.organizer.post(
             f"{ada.problems_path}/{ada.payment}/dismiss", json={"returned": True}
         )
         await ada.wait_for_worker()
-        assert (ada.page.refunded_minor, await ada.owed_amounts()) == (0, [])
+        assert ada.page.refunded_minor == 0
+        assert await ada.owed_amounts() == []
 
 
 @both_rules
@@ -348,12 +359,10 @@ async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules)
         await ada.fail()
         new = (await ada.rebook())["registration"]
         await ada.wait_for_worker()
-        assert (await ada.balance(new), await ada.owed_amounts(), ada.page.refunded_minor) == (
-            (4000, 0),
-            [],
-            0,
-        )
-        await cancel_as_attendee(ada.platform, ada.platform.signer.link(new, 1))
+        assert await ada.balance(new) == (4000, 0)
+        assert await ada.owed_amounts() == []
+        assert ada.page.refunded_minor == 0
+        await cancel_as_attendee(ada.platform, ada.platform.signer.link(new, holder=1))
         await wait_for_refund(ada.provider, ada.payment, 4000)
 
 
@@ -371,7 +380,7 @@ async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
 
         adas_meal = await buy_meal(ada.link, 1)
         await ada.post("transfer", BO)
-        link = platform.signer.link(ada.registration, 2)
+        link = platform.signer.link(ada.registration, holder=2)
         bos_meal = await buy_meal(link, 2)
         new = await platform.ledger.registration((await ada.rebook(link))["registration"])
         (meal,) = [seat for seat in new.seats if seat.addon and seat.addon.ticket == new.tickets()[1].number]
@@ -407,7 +416,7 @@ async def test_a_new_holder_does_not_continue_the_previous_holders_checkout():
         assert (
             await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
         ).is_success
-        link = platform.signer.link(registration, 2)
+        link = platform.signer.link(registration, holder=2)
         assert ada_checkout["url"] not in (await platform.public.get(f"/r/{link}/pay")).text
         assert (await start_online_payment(platform, link))["id"] != ada_checkout["id"]
         assert not provider.pay(ada_checkout["id"])
@@ -429,7 +438,8 @@ async def test_an_old_failure_enters_the_account_after_the_update():
 
         await eventually(is_entered)
         await ada.wait_for_worker()
-        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([3000], 0)
+        assert await ada.owed_amounts() == [3000]
+        assert ada.page.refunded_minor == 0
         assert await notices_of(ada.platform) == mails
 
 
@@ -440,7 +450,8 @@ async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
         await ada.platform.adopt_newest_rules()
         await ada.fail()
         await ada.wait_for_worker()
-        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([4000], 0)
+        assert await ada.owed_amounts() == [4000]
+        assert ada.page.refunded_minor == 0
         assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000)]
 
 
@@ -468,7 +479,7 @@ async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
     async with paid_purchase(10) as ada:
         with monkeypatch.context() as patch:
             patch.setattr(ada.provider, "refund", unavailable)
-            await cancel_as_attendee(ada.platform, ada.link, 2)
+            await cancel_as_attendee(ada.platform, ada.link, seat=2)
 
             async def is_deducted():
                 return await ada.balance() == (4000, 0)
@@ -476,7 +487,8 @@ async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
             await eventually(is_deducted)
             await ada.platform.adopt_newest_rules()
         await ada.wait_for_worker()
-        assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
+        assert ada.page.refunded_minor == 4000
+        assert await ada.balance() == (4000, 0)
 
 
 async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monkeypatch):
@@ -492,5 +504,6 @@ async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monke
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_refund(ada.provider, ada.payment, 4000)
         await ada.wait_for_worker()
-        assert (await ada.owed_amounts(), ada.page.refunded_minor) == ([4000], 4000)
+        assert await ada.owed_amounts() == [4000]
+        assert ada.page.refunded_minor == 4000
         assert await ada.account_refunds() == [(RefundStatus.FAILED, 4000), (RefundStatus.SENT, 4000)]

@@ -134,7 +134,8 @@ async def test_returning_buyer_is_told_not_to_pay_again_while_the_status_is_unkn
         redirect = await platform.public.get(f"/r/{link}/paid")
         assert redirect.headers["location"].endswith(f"done={done}")
         text = (await platform.public.get(redirect.headers["location"])).text
-        assert ("wasn’t completed" in text, "Please don’t pay again" in text) == (not busy, bool(busy))
+        assert ("wasn’t completed" in text) == (not busy)
+        assert ("Please don’t pay again" in text) == bool(busy)
         if paid:
             await wait_for_status(platform, registration, "confirmed")
 
@@ -145,7 +146,7 @@ async def test_repeated_visits_do_not_postpone_the_next_poll():
         for _ in range(4):
             await start_online_payment(platform, link)
         soon_ms = platform.clock.now_ms() + 4 * 60_000
-        assert len(await platform.documents.due("online_payment", soon_ms, 1)) == 1
+        assert len(await platform.documents.due("online_payment", soon_ms, limit=1)) == 1
 
 
 async def test_opening_the_order_page_confirms_a_payment_whose_webhook_was_lost(monkeypatch):
@@ -264,9 +265,11 @@ async def test_refund_of_a_transferred_ticket_goes_to_the_original_payment():
         provider.pay(payment)
         await send_payment_webhook(platform, payment)
         await wait_for_status(platform, buyer, "confirmed")
-        seat = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"][0]
-        friend = received_id(buyer, seat["number"])
-        transfer = {"seat": seat["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
+        ticket = (await platform.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"][
+            0
+        ]
+        friend = received_id(buyer, ticket["number"])
+        transfer = {"seat": ticket["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
         assert (
             await platform.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
         ).is_success
@@ -382,9 +385,10 @@ async def test_refund_uses_the_original_provider_and_key_after_a_switch(monkeypa
 async def test_page_of_a_registration_not_yet_in_the_ledger_reloads_automatically():
     async with running_platform() as platform:
         registration = (await platform.register(await platform.open_event())).json()["registration"]["id"]
-        link = platform.service.base.signer.link(registration[:-4] + "0000", 1)
+        link = platform.service.base.signer.link(registration[:-4] + "0000", holder=1)
         page = await platform.public.get(f"/r/{link}")
-        assert (page.status_code, "This page will reload automatically.<" in page.text) == (503, True)
+        assert page.status_code == 503
+        assert "This page will reload automatically.<" in page.text
 
 
 async def test_bank_transfer_details_precede_the_online_alternative():
@@ -393,14 +397,16 @@ async def test_bank_transfer_details_precede_the_online_alternative():
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
         event = await platform.open_event(payment={"online": {}, "transfer": transfer})
-        for method, instead in (("transfer", True), ("online", False)):
+        for method, offers_online in (("transfer", True), ("online", False)):
             registration = (await platform.register(event, person(method) | {"payment": method})).json()[
                 "registration"
             ]
             text = (
-                await platform.public.get(f"/r/{platform.service.base.signer.link(registration['id'], 1)}")
+                await platform.public.get(
+                    f"/r/{platform.service.base.signer.link(registration['id'], holder=1)}"
+                )
             ).text
-            assert ("Pay online" in text) is instead
+            assert ("Pay online" in text) is offers_online
             assert text.find("Please transfer") < text.index('id="pay"')
 
 
@@ -456,10 +462,10 @@ async def test_ending_test_mode_deletes_only_registrations_paid_in_test_mode(aft
         event = await platform.open_event(payment={"online": {}, "at_door": True})
         registration, link, ticket = await buy_in_test_mode(platform, event)
         transferring, _, _ = await buy_in_test_mode(platform, event, "Bo")
-        passed_on = received_id(transferring, 2)
-        seat = {"seat": 2, "contact": {"name": "Cleo", "email": "cleo@example.org"}}
+        transferred = received_id(transferring, ticket_number=2)
+        transfer_body = {"seat": 2, "contact": {"name": "Cleo", "email": "cleo@example.org"}}
         assert (
-            await platform.organizer.post(f"/v1/registrations/{transferring}/transfer", json=seat)
+            await platform.organizer.post(f"/v1/registrations/{transferring}/transfer", json=transfer_body)
         ).is_success
         unpaid, unpaid_link = await create_held_order(platform, event, "Dan")
         old_checkout = await start_online_payment(platform, unpaid_link)
@@ -483,7 +489,7 @@ async def test_ending_test_mode_deletes_only_registrations_paid_in_test_mode(aft
             return not payments["items"]
 
         await eventually(payments_deleted)
-        for registration_id in (registration, transferring, passed_on):
+        for registration_id in (registration, transferring, transferred):
             assert (await platform.organizer.get(f"/v1/registrations/{registration_id}")).status_code == 404
         assert (await platform.public.get(f"/r/{link}")).status_code == 404
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

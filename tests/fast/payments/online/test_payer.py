@@ -57,14 +57,10 @@ async def refund_part(platform, registration, payment, minor=1000):
     return response.json()["refunds"][-1]["id"]
 
 
-@pytest.mark.parametrize("updates", [False, True])
-@pytest.mark.parametrize("whole", [True, False])
-async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(whole, updates):
-    """The mail must not name the new holder.
-
-    `whole` transfers the registration instead of one ticket, and `updates` upgrades the rules before the
-    refund.
-    """
+@pytest.mark.parametrize("upgrade_rules", [False, True])
+@pytest.mark.parametrize("transfer_all", [True, False])
+async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(transfer_all, upgrade_rules):
+    """The mail must not name the new holder."""
     async with online_shop(rules_version=10) as (platform, provider, event):
         registration, _, payment = await buy_online(platform, provider, event)
         first_refund = await refund_part(platform, registration, payment, 100)
@@ -74,11 +70,11 @@ async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(whole, upda
             "seats"
         ]
         path, seat = f"/v1/registrations/{registration}/transfer", seats[0]["number"]
-        response = await platform.organizer.post(path, json=BO if whole else BO | {"seat": seat})
+        response = await platform.organizer.post(path, json=BO if transfer_all else BO | {"seat": seat})
         assert response.status_code == 200, response.text
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
-        if updates:
+        if upgrade_rules:
             await platform.adopt_newest_rules()
         refund = await refund_part(platform, holder, payment)
         await eventually(lambda: has_direct_mails(platform))
@@ -163,7 +159,9 @@ async def test_addon_is_refunded_to_the_holder_who_paid_for_it():
         await cancel_as_attendee(platform, link, view["seats"][1]["number"])
         await wait_for_refund(provider, bo_payment, 500)
         assert (provider.page_of(ada_payment).refunded_minor, series_mails(platform)) == (0, [])
-        facts = [record.fact for record in await platform.ledger.facts(0, -1, 1_000)]
+        facts = [
+            record.fact for record in await platform.ledger.facts(partition=0, after_seq=-1, limit=1_000)
+        ]
         (after,) = [fact.registration for fact in facts if fact.kind == "registration.seat_cancelled"]
         event_state = (await platform.service.base.event_cache.latest(event)).event
         balance = balance_of(after, event_state, platform.clock.now_ms())
@@ -216,7 +214,7 @@ async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, ru
         refunds = platform.service.features.online_payments.refunds
         submit = refunds._submit
 
-        async def overtaken(*command):
+        async def submit_after_money_moved(*command):
             monkeypatch.setattr(refunds, "_submit", submit)
             if rules == 10:
                 await platform.organizer.post(f"{path}/transfer", json=BO | {"seat": seat["number"]})
@@ -224,7 +222,7 @@ async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, ru
                 await platform.organizer.post(f"{path}/payments", json={"amount_minor": -2500})
             return await submit(*command)
 
-        monkeypatch.setattr(refunds, "_submit", overtaken)
+        monkeypatch.setattr(refunds, "_submit", submit_after_money_moved)
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
         await wait_for_refund_state(platform, event, f"{payment}-1", "failed")
         assert provider.page_of(payment).refunded_minor == 0
@@ -282,15 +280,15 @@ def refund_deadline(page):
     return datetime.strptime(match[1], "%d %B %Y").replace(tzinfo=UTC)
 
 
-@pytest.mark.parametrize("whole", [True, False])
-async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(whole):
+@pytest.mark.parametrize("transfer_all", [True, False])
+async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(transfer_all):
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}})
         registration, _, _ = await buy_in_test_mode(platform, event)
         view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        seat = {} if whole else {"seat": view["seats"][0]["number"]}
+        seat = {} if transfer_all else {"seat": view["seats"][0]["number"]}
         path = f"/v1/registrations/{registration}/transfer"
         assert (await platform.organizer.post(path, json=BO | seat)).is_success
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

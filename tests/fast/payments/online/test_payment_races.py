@@ -57,10 +57,10 @@ async def test_manual_refund_racing_an_automatic_refund_does_not_refund_twice():
         provider.pay(payment)
         await platform.organizer.post(f"/v1/registrations/{registration}/release", json={})
         purchases = platform.service.features.online_payments.purchases
-        paid = purchases.record_paid
+        record_paid = purchases.record_paid
 
         async def paid_and_refunded(*args):
-            recorded, purchases.record_paid = await paid(*args), paid
+            recorded, purchases.record_paid = await record_paid(*args), record_paid
             body = {"payment": payment, "amount_minor": 1}
             response = await platform.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
             assert response.status_code == 200, response.text

@@ -83,7 +83,8 @@ async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
         monkeypatch.undo()
         shop.double.notices.clear()
         await shop.start_again()
-        assert (await waiting_amounts(shop), states_at_provider(shop, ada)) == ([2000], ["queued"])
+        assert await waiting_amounts(shop) == [2000]
+        assert states_at_provider(shop, ada) == ["queued"]
 
 
 @in_simulated_time
@@ -96,7 +97,8 @@ async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypat
         await retry(shop, ada)
         await shop.settle()
         assert delayed
-        assert (await waiting_amounts(shop), states_at_provider(shop, ada)) == ([2000], ["failed", "queued"])
+        assert await waiting_amounts(shop) == [2000]
+        assert states_at_provider(shop, ada) == ["failed", "queued"]
 
 
 @pytest.mark.parametrize(
@@ -114,5 +116,6 @@ async def test_a_retry_that_fails_before_its_request_ends_stays_listed_as_owed(o
         assert delayed and not request.done()
         await fail_last_refund(shop, ada)
         await request
-        assert (await owed_amounts(shop), await waiting_amounts(shop)) == ([2000], [])
+        assert await owed_amounts(shop) == [2000]
+        assert await waiting_amounts(shop) == []
         assert states_at_provider(shop, ada) == ["failed", "failed"]

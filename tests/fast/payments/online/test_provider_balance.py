@@ -89,7 +89,8 @@ async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(
         for buyer in (ada, bo):
             await shop.post(f"/v1/registrations/{buyer.id}/money-returns")
         await advance_hours(hours=20 * 24)
-        assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((2500, 0), 0)
+        assert await sending_and_sent(shop, ada) == (2500, 0)
+        assert await refund_mails(shop) == 0
         page = await order_page_text(shop, ada)
         assert "was refunded" not in page and "10 days" not in page
         (refund,) = (await shop.get(f"/v1/events/{shop.event}/online-payments"))["items"][0]["refunds"]
@@ -103,13 +104,17 @@ async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(
         person = await shop.console(f"/people/{ada.id}")
         assert "€25 waits until you top up" in person and "Refund online payment" not in person
         (check,) = await examine_documents(platform.documents, platform.signer, platform.clock)
-        assert (check.state, await stalled_kinds(platform), await shop.differences()) == (State.OK, set(), [])
+        assert check.state == State.OK
+        assert await stalled_kinds(platform) == set()
+        assert await shop.differences() == []
 
         shop.double.top_up()
         await shop.settle()
-        assert (await sending_and_sent(shop, ada), await refund_mails(shop)) == ((0, 2500), 2)
+        assert await sending_and_sent(shop, ada) == (0, 2500)
+        assert await refund_mails(shop) == 2
         assert "€25 was refunded" in await order_page_text(shop, ada)
-        assert (shop.refunds(ada), (await payment_totals(shop))["refunded_minor"]) == ([2500], 5000)
+        assert shop.refunds(ada) == [2500]
+        assert (await payment_totals(shop))["refunded_minor"] == 5000
         assert "top up" not in await shop.console()
 
 
@@ -126,7 +131,8 @@ async def test_a_waiting_refund_that_fails_is_owed_again(provider):
         await skip_days(4)
         (problem,) = (await shop.get(f"/v1/events/{shop.event}/online-payment-problems"))["items"]
         assert [(refund["owed"], refund["amount_minor"]) for refund in problem["refunds"]] == [(True, 2000)]
-        assert (await sending_and_sent(shop, ada), await waiting_amounts(shop)) == ((0, 0), [])
+        assert await sending_and_sent(shop, ada) == (0, 0)
+        assert await waiting_amounts(shop) == []
         assert len(await unresolved_refunds(shop.platform.documents, shop.clock.now_ms())) == 1
 
 
@@ -162,10 +168,8 @@ async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe
         assert "top up your balance" not in overview
         shop.double.fail_queued_refunds()
         await shop.settle()
-        assert (await waiting_amounts(shop), (await notices_of(shop.platform))[NoticeKind.REFUND_FAILED]) == (
-            [],
-            0,
-        )
+        assert await waiting_amounts(shop) == []
+        assert (await notices_of(shop.platform))[NoticeKind.REFUND_FAILED] == 0
 
 
 @PROVIDERS
@@ -254,7 +258,9 @@ async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
         await shop.platform.adopt_newest_rules()
         shop.double.top_up()
         await shop.settle()
-        assert (await waiting_amounts(shop), shop.refunds(ada), await refund_mails(shop)) == ([], [2000], 1)
+        assert await waiting_amounts(shop) == []
+        assert shop.refunds(ada) == [2000]
+        assert await refund_mails(shop) == 1
 
 
 @pytest.mark.parametrize("loses_records", [False, True])
@@ -270,10 +276,12 @@ async def test_a_dashboard_refund_may_wait_for_balance_too(loses_records):
         if loses_records:
             await shop.restore(backup, RECORD_STORES)
             await shop.start()
-        assert (await sending_and_sent(shop, ada), await waiting_amounts(shop)) == ((1000, 0), [1000])
+        assert await sending_and_sent(shop, ada) == (1000, 0)
+        assert await waiting_amounts(shop) == [1000]
         shop.double.top_up()
         await shop.settle()
-        assert (await sending_and_sent(shop, ada), await waiting_amounts(shop)) == ((0, 1000), [])
+        assert await sending_and_sent(shop, ada) == (0, 1000)
+        assert await waiting_amounts(shop) == []
 
 
 @in_simulated_time
@@ -287,14 +295,14 @@ async def test_the_refund_of_an_unknown_payment_may_wait_for_balance():
         shop.double.has_balance = False
         item = await shop.settle_item((await shop.unaccounted())[0], "refund")
         await advance_hours(hours=25)
-        assert (item["state"], item["amount_minor"], await waiting_amounts(shop)) == (
-            "refunding",
-            2500,
-            [2500],
-        )
+        assert item["state"] == "refunding"
+        assert item["amount_minor"] == 2500
+        assert await waiting_amounts(shop) == [2500]
         shop.double.top_up()
         await advance_hours(hours=25)
-        assert (shop.refunds(gus), await shop.unaccounted(), await waiting_amounts(shop)) == ([2500], [], [])
+        assert shop.refunds(gus) == [2500]
+        assert await shop.unaccounted() == []
+        assert await waiting_amounts(shop) == []
 
 
 @pytest.mark.parametrize("has_webhook", [True, False])
@@ -319,7 +327,8 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
         await shop.cancel(bo)
         assert (shop.refunds(ada), shop.refunds(bo)) == ([2500], [5000])
         assert [await shop.balance(buyer) for buyer in (ada, bo)] == [("confirmed", 2500), ("cancelled", 0)]
-        assert ((await payment_totals(shop))["refunded_minor"], await shop.unaccounted()) == (7500, [])
+        assert (await payment_totals(shop))["refunded_minor"] == 7500
+        assert await shop.unaccounted() == []
         page = await order_page_text(shop, bo)
         assert "€50 was refunded" in page and "another way" not in page
         assert "to refund" not in await shop.console(f"/people/{bo.id}")
@@ -335,10 +344,8 @@ async def test_a_dashboard_refund_that_fails_is_noticed_by_its_webhook(provider)
         await shop.settle()
         shop.double.settle_refund(shop.double.payments[ada.page].refunds[0].id, "failed")
         await shop.settle()
-        assert (await shop.balance(ada), (await payment_totals(shop))["refunded_minor"]) == (
-            ("confirmed", 2500),
-            0,
-        )
+        assert await shop.balance(ada) == ("confirmed", 2500)
+        assert (await payment_totals(shop))["refunded_minor"] == 0
 
 
 @PROVIDERS
@@ -368,11 +375,9 @@ async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
         shop.double.dispute(ada.page)
         await shop.settle()
         await shop.cancel(ada)
-        assert (shop.refunds(ada), await refund_mails(shop), (await payment_totals(shop))["left_minor"]) == (
-            [],
-            0,
-            0,
-        )
+        assert shop.refunds(ada) == []
+        assert await refund_mails(shop) == 0
+        assert (await payment_totals(shop))["left_minor"] == 0
         assert "Respond at your payment provider" in await shop.console("/payments")
         shop.double.exchange_rate = Decimal("1.04")
         shop.double.win_dispute(ada.page)
@@ -380,7 +385,8 @@ async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
         assert "Respond at" not in await shop.console("/payments")
         assert "You have won the dispute" in await shop.console(f"/people/{ada.id}")
         assert "a second time" not in await order_page_text(shop, ada)
-        assert (shop.refunds(ada), (await payment_totals(shop))["withdrawn_minor"]) == ([2000], 0)
+        assert shop.refunds(ada) == [2000]
+        assert (await payment_totals(shop))["withdrawn_minor"] == 0
 
 
 @PROVIDERS

@@ -89,7 +89,9 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
         assert (await shop.settle_item(items["refunded_ticket"], "handled"))["state"] == "handled"
         for _ in range(2):
             assert (await shop.settle_item(items["unknown_payment"], "refund"))["state"] == "refunded"
-        assert (shop.refunds(gus), await shop.unaccounted(), await shop.differences()) == ([2500], [], [])
+        assert shop.refunds(gus) == [2500]
+        assert await shop.unaccounted() == []
+        assert await shop.differences() == []
         report = await shop.restore()
         assert (open_payment_items(report), report.counts["refunds_taken_over"]) == ([], 0)
         assert report.passed or rules_version == 10  # old rules are an open item too
@@ -139,7 +141,8 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
         await shop.restore(backup, RECORD_STORES)
         shop.double.faults.clear()
         await shop.start()
-        assert (shop.refunds(ada), await shop.balance(ada)) == ([2000], ("cancelled", 500))
+        assert shop.refunds(ada) == [2000]
+        assert await shop.balance(ada) == ("cancelled", 500)
 
 
 @RULES
@@ -194,11 +197,13 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
         assert await shop.balance(ada) == ("confirmed", 2500)
 
         again = await shop.pay(await shop.check_out(Buyer(bo.id, bo.link)))
-        assert (again.payment, again.page != bo.page) == (bo.payment, True)
+        assert again.payment == bo.payment
+        assert again.page != bo.page
         await shop.pay(bo)
         await advance_hours(hours=1)
         assert sorted([shop.refunds(bo), shop.refunds(again)]) == [[], [2500]]
-        assert (await shop.balance(bo), await shop.differences()) == (("confirmed", 2500), [])
+        assert await shop.balance(bo) == ("confirmed", 2500)
+        assert await shop.differences() == []
 
 
 @RULES
@@ -218,7 +223,8 @@ async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_versio
         await asyncio.sleep(35 * 60)
         assert [await shop.balance(buyer) for buyer in (ada, *dates)] == [("expired", 0)] * 3
         await shop.pay(ada)
-        assert (await shop.balance(ada), await shop.differences()) == (("confirmed", 2500), [])
+        assert await shop.balance(ada) == ("confirmed", 2500)
+        assert await shop.differences() == []
 
 
 @pytest.mark.parametrize("outage_s", [0, 600])
@@ -384,7 +390,8 @@ async def test_money_without_a_registration_is_in_the_books_until_it_is_assigned
         assert (await shop.settle_item(item, "assign", registration=new_order.id))["state"] == "assigned"
         assert (await shop.platform.organizer.post(path, json={"action": "refund"})).is_client_error
         await shop.settle()
-        assert (await shop.balance(new_order), shop.refunds(gus)) == (("confirmed", 2500), [2500])
+        assert await shop.balance(new_order) == ("confirmed", 2500)
+        assert shop.refunds(gus) == [2500]
         _, money, *_, unaccounted = (await workbook_rows(shop.platform, "2031-03"))[:6]
         assert sorted(row[-1] for row in money) == [-25, 50]
         assert sorted(row[-1] for row in unaccounted) == [-25, -25, -25, 25, 50]
@@ -404,7 +411,8 @@ async def test_the_refund_of_an_unknown_payment_survives_faults(provider):
         shop.double.faults.append(Fault.LOST)
         assert (await shop.settle_item((await shop.unaccounted())[0], "refund"))["state"] == "refunding"
         await shop.settle()
-        assert (shop.refunds(gus), await shop.unaccounted()) == ([2500], [])
+        assert shop.refunds(gus) == [2500]
+        assert await shop.unaccounted() == []
         shop.double.settle_refund(shop.double.payments[gus.page].refunds[0].id, "failed")
         await advance_hours(hours=25)
         (item,) = await shop.unaccounted()
@@ -450,7 +458,8 @@ async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_versi
         await shop.cancel(bo, last_seat=True)
         assert (shop.refunds(ada), shop.refunds(bo)) == ([2000], [1500, 500])
         assert [await shop.balance(buyer) for buyer in (ada, bo)] == [("confirmed", 3000)] * 2
-        assert (await shop.unaccounted(), await shop.differences()) == ([], [])
+        assert await shop.unaccounted() == []
+        assert await shop.differences() == []
 
 
 @RULES
@@ -463,7 +472,8 @@ async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again(rule
         shop.double.refund_in_dashboard(ada.page, 1000)
         await shop.settle()
         assert await shop.balance(ada) == ("confirmed", 1500)
-        assert (await shop.unaccounted(), await shop.differences()) == ([], [])
+        assert await shop.unaccounted() == []
+        assert await shop.differences() == []
 
 
 @in_simulated_time
@@ -567,7 +577,7 @@ async def test_the_link_of_a_lost_registration_leads_to_the_organizer():
         for path, advice in (("/r", "contact the organizer"), ("/v1/registrations", "ask the organizer")):
             response = await shop.platform.public.get(f"{path}/{lost.link}")
             assert response.status_code == 404 and advice in response.text
-        undecided = shop.platform.signer.link((await shop.order("Hal")).id[:20] + "0" * 16, 1)
+        undecided = shop.platform.signer.link((await shop.order("Hal")).id[:20] + "0" * 16, holder=1)
         assert (await shop.platform.public.get(f"/v1/registrations/{undecided}")).status_code == 503
 
 

@@ -148,9 +148,9 @@ async def test_stream_resumes_with_an_id_from_another_process():
             platform.service.base.settings,
             EventFactCache(platform.service.base.ports.queries, platform.service.base.settings, event),
         )
-        begun = await newer.news("")  # like a process with an empty cache
-        assert begun is not None
-        resumed = OrganizerListener(platform, path, begun[1])
+        first_update = await newer.news("")  # like a process with an empty cache
+        assert first_update is not None
+        resumed = OrganizerListener(platform, path, first_update[1])
         await resumed.until(lambda: ": beat" in resumed.text)
         assert resumed.events == []
         await platform.register(event)
@@ -289,7 +289,7 @@ async def test_holder_sees_the_delivery_status_of_their_own_notices(monkeypatch:
         await holder.until(lambda: holder.events[-1][2].get("items"))
         [item] = holder.events[-1][2]["items"]
         assert (item["id"], item["status"]) == (notice.id, "pending")
-        claimed = (await platform.notices.claim(10**15, 2, 1000))[1]
+        claimed = (await platform.notices.claim(now_ms=10**15, limit=2, lease_ms=1000))[1]
         done = Result(notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", at_ms=10)
         await platform.notices.finish([done])
         await holder.until(lambda: holder.events[-1][2]["items"][0]["status"] == "accepted")

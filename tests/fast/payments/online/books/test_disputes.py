@@ -26,14 +26,16 @@ async def lose_dispute(shop, buyer):
 
 
 async def totals(shop):
-    """Return the refunded, charged-back, due and refundable totals, and check them against the event
-    summary.
+    """Return the journal's non-zero totals in cents, and check them against the event summary.
+
+    `returned` is refunded, `withdrawn` charged back, `due` owed by buyers, and `refund` owed to them.
     """
     (total,) = (await shop.get("/v1/journal/totals"))["items"]
     event_totals = (await shop.get(f"/v1/events/{shop.event}/summary"))["payments"]
     for name in ("returned_minor", "withdrawn_minor", "due_minor", "refund_minor"):
         assert event_totals[name] == total[name]
-    return [total[f"{name}_minor"] for name in ("returned", "withdrawn", "due", "refund")]
+    names = ("returned", "withdrawn", "due", "refund")
+    return {name: cents for name in names if (cents := total[f"{name}_minor"]) != 0}
 
 
 @PROVIDERS
@@ -49,22 +51,20 @@ async def test_after_a_loss_the_organizer_decides_about_the_tickets(provider, ac
         ada = await shop.buy("Ada")
         mails = await notices_of(shop.platform)
         await lose_dispute(shop, ada)
-        assert (await shop.balance(ada), await totals(shop)) == (("confirmed", 0), [0, 2500, 2500, 0])
-        assert (await shop.tasks() & DISPUTE_TASKS, await notices_of(shop.platform)) == (
-            {"lost_disputes"},
-            mails,
-        )
+        assert await shop.balance(ada) == ("confirmed", 0)
+        assert await totals(shop) == {"withdrawn": 2500, "due": 2500}
+        assert await shop.tasks() & DISPUTE_TASKS == {"lost_disputes"}
+        assert await notices_of(shop.platform) == mails
         owner = await signed_in(shop.platform, shop._members)
         page = await owner.open(f"/console/events/{shop.event}/people/{ada.id}")
         assert "€25 was charged back" in page and "Respond at" not in page
         await owner.send({"action": action})
         await shop.settle()
-        assert (await shop.balance(ada), await totals(shop)) == ((status, 0), [0, 2500, 0, 0])
+        assert await shop.balance(ada) == (status, 0)
+        assert await totals(shop) == {"withdrawn": 2500}
         assert await shop.movements() == [("payment", 2500), ("chargeback", -2500)]
-        assert (await shop.tasks() & DISPUTE_TASKS, await platform_journal_problems(shop.platform)) == (
-            set(),
-            [],
-        )
+        assert await shop.tasks() & DISPUTE_TASKS == set()
+        assert await platform_journal_problems(shop.platform) == []
 
 
 @in_simulated_time
@@ -77,15 +77,15 @@ async def test_a_refund_waits_for_the_end_of_a_dispute():
         assert await shop.balance(ada) == ("confirmed", 2500)
         assert "Deadline: " in await shop.console("/payments")
         await shop.cancel(ada)
-        assert (shop.refunds(ada), await totals(shop)) == ([], [0, 2500, 0, 0])
+        assert shop.refunds(ada) == []
+        assert await totals(shop) == {"withdrawn": 2500}
         assert await shop.tasks() & DISPUTE_TASKS == {"disputes"}
         shop.double.win_dispute(ada.page)
         await shop.settle()
-        assert (shop.refunds(ada), await totals(shop)) == ([2000], [2000, 0, 0, 0])
-        assert (await shop.tasks() & DISPUTE_TASKS, await platform_journal_problems(shop.platform)) == (
-            set(),
-            [],
-        )
+        assert shop.refunds(ada) == [2000]
+        assert await totals(shop) == {"returned": 2000}
+        assert await shop.tasks() & DISPUTE_TASKS == set()
+        assert await platform_journal_problems(shop.platform) == []
 
 
 @in_simulated_time
@@ -100,14 +100,15 @@ async def test_inquiry_moves_no_money_and_shows_advice_for_each_status():
             shop.double.set_dispute_status(ada.page, status)
             await shop.settle()
             assert advice in await shop.console(f"/people/{ada.id}")
-            assert (await shop.tasks() & DISPUTE_TASKS, await totals(shop)) == (tasks, [0, 0, 0, 0])
+            assert await shop.tasks() & DISPUTE_TASKS == tasks
+            assert await totals(shop) == {}
 
 
 @PROVIDERS
 @in_simulated_time
 async def test_disputes_from_earlier_rules_are_booked_after_the_upgrade(provider):
     """A loss that was recorded as a refund does not count twice."""
-    async with restorable_shop(provider, 11) as shop:
+    async with restorable_shop(provider, rules_version=11) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         for buyer in (ada, bo):
             await lose_dispute(shop, buyer)
@@ -116,11 +117,9 @@ async def test_disputes_from_earlier_rules_are_booked_after_the_upgrade(provider
         await shop.stop()
         shop._rules_version = NEWEST_RULES
         await shop.start_again()
-        assert await totals(shop) == [2000, 3000, 0, 0]
-        assert (await shop.tasks() & DISPUTE_TASKS, await platform_journal_problems(shop.platform)) == (
-            set(),
-            [],
-        )
+        assert await totals(shop) == {"returned": 2000, "withdrawn": 3000}
+        assert await shop.tasks() & DISPUTE_TASKS == set()
+        assert await platform_journal_problems(shop.platform) == []
 
 
 @in_simulated_time
@@ -134,7 +133,7 @@ async def test_a_key_that_may_not_read_disputes_is_reported():
         shop.double.lose_dispute(ada.page)
         await shop.settle()
         assert "disputes_unreadable" in await shop.tasks()
-        assert await totals(shop) == [0, 2500, 2500, 0]
+        assert await totals(shop) == {"withdrawn": 2500, "due": 2500}
 
 
 @PROVIDERS
@@ -145,10 +144,12 @@ async def test_a_cancellation_fee_returns_with_a_reversed_chargeback(provider):
         ada = await shop.buy("Ada")
         await shop.cancel(ada)
         await lose_dispute(shop, ada)
-        assert (await shop.balance(ada), await totals(shop)) == (("cancelled", 0), [2000, 2500, 0, 0])
+        assert await shop.balance(ada) == ("cancelled", 0)
+        assert await totals(shop) == {"returned": 2000, "withdrawn": 2500}
         shop.double.win_dispute(ada.page)
         await shop.settle()
-        assert (await shop.balance(ada), shop.refunds(ada)) == (("cancelled", 500), [2000])
+        assert await shop.balance(ada) == ("cancelled", 500)
+        assert shop.refunds(ada) == [2000]
 
 
 @in_simulated_time

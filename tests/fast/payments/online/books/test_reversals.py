@@ -46,7 +46,7 @@ async def store_without_mode(shop, buyer, provider_id):
     """Store the payment as release 0.9.0 did, without its live or test mode."""
     payments = shop.platform.service.base.stores.payments
     await payments.update(
-        "acme", buyer.payment, lambda value: replace(value, account="", provider_id=provider_id), 0
+        "acme", buyer.payment, lambda value: replace(value, account="", provider_id=provider_id), now_ms=0
     )
 
 
@@ -57,13 +57,13 @@ async def store_without_mode(shop, buyer, provider_id):
 async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, key, fee):
     """The tickets stay valid, and can be refunded after the live key is saved."""
     async with restorable_shop(provider) as shop:
-        live = await shop.connect(key)
+        live_provider = await shop.connect(key)
         kept, refunded = await shop.buy("Kept"), await shop.buy("Refunded")
         assert (await request_invoice_number(shop, refunded)).startswith("PRACTICE")
-        test, shop.double = shop.double, live
+        test_provider, shop.double = shop.double, live_provider
         await shop.save_account()
         await shop.cancel(refunded)
-        assert test.payments[refunded.page].refunded == test.units(2000)
+        assert test_provider.payments[refunded.page].refunded == test_provider.units(2000)
         assert (await request_invoice_number(shop, await shop.buy("Ada"))).endswith("0001")
         books = await shop.books(MARCH)
         assert balance(books) == {"Payments": 25, "Fees": -fee, "Closing": 25 - fee}
@@ -119,7 +119,7 @@ async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_mont
         await store_without_mode(shop, test_buyer, "cs_test_1")
         shop.double.moved.clear()
         progress = shop.platform.service.features.online_payments.statements._progress
-        await progress.update("acme", "stripe", lambda value: replace(value, is_searched=False), 0)
+        await progress.update("acme", "stripe", lambda value: replace(value, is_searched=False), now_ms=0)
         await shop.skip_days(1)
         await shop.buy("Ada")
         april = await shop.books(APRIL)
@@ -151,7 +151,8 @@ async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
         await owner.send({})
         assert "The payment of €25 is reversed" in owner.confirmation
         await shop.settle()
-        assert (await cash_minor(shop), await shop.balance(test_buyer)) == (2500, ("confirmed", 2500))
+        assert await cash_minor(shop) == 2500
+        assert await shop.balance(test_buyer) == ("confirmed", 2500)
 
 
 @in_simulated_time
@@ -190,5 +191,6 @@ async def test_the_order_page_marks_test_money():
         test_buyer = await shop.buy("Trial")
         await request_invoice_number(shop, test_buyer)
         page = await shop.console(f"/people/{test_buyer.id}")
-        assert ("no real money" in page, "two decimals" in page) == (True, False)
+        assert "no real money" in page
+        assert "two decimals" not in page
         assert "no real money" not in await shop.console(f"/people/{real.id}")

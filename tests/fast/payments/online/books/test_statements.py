@@ -131,7 +131,9 @@ async def test_a_month_that_an_earlier_release_closed_keeps_its_sheets():
         await shop.skip_days(30)
         await shop.books(MARCH)
         records = ClosingStore(shop.platform.documents, shop.platform.signer, shop.platform.entropy)._records
-        await records.update("acme", "1", lambda closing: replace(closing, closed_ms=0, statements={}), 0)
+        await records.update(
+            "acme", "1", lambda closing: replace(closing, closed_ms=0, statements={}), now_ms=0
+        )
         assert sum(name.startswith("sheet") for name in (await shop.books(MARCH)).parts()) == 5
         assert balance(await shop.books(APRIL)) == {"Opening": 24.5, "Closing": 24.5}
 
