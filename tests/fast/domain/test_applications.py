@@ -2,7 +2,7 @@
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). The
 sender is the organizer by default. An approved order with a price is "held": its seats are reserved until the
-payment deadline. `category(key, *pools)` builds a ticket type, and `addon_to=()` declares an add-on for any
+payment deadline. `addon_to=()` declares an add-on for any
 ticket type.
 """
 
@@ -84,7 +84,7 @@ def test_added_and_invited_people_need_no_approval():
     partition, event = create_event_with_approval()
     partition.register(event, actor=Actor.ORGANIZER)
     partition.submit(
-        commands.Register("bob", BOX, ("std",), form_version=1, invitation=commands.Invited(1)),
+        commands.Register("bob", BOX, ("std",), form_version=1, invitation=commands.Invited(number=1)),
         event,
         actor=Actor.REGISTRANT,
     )
@@ -133,7 +133,7 @@ def test_payment_deadline_after_a_late_approval_is_the_event_start():
 
 
 def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
-    partition, event = create_event_with_approval(1)
+    partition, event = create_event_with_approval(capacity=1)
     first, second = partition.registered(event), partition.registered(event)
     partition.submit(commands.Approve(first), event)
     assert partition.submit(commands.Approve(second), event).decision.refusal is Refusal.FULL
@@ -143,7 +143,7 @@ def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
 
 
 def test_approved_applicants_are_waitlisted_in_order_of_approval():
-    partition, event = create_event_with_approval(1, waitlist=Waitlist(5))
+    partition, event = create_event_with_approval(capacity=1, waitlist=Waitlist(size=5))
     early, late, seated = (partition.registered(event) for _ in range(3))
     for applicant in (seated, late, early):
         partition.submit(commands.Approve(applicant), event)
@@ -286,14 +286,17 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
         pools=(PoolSpec("main", capacity=6), PoolSpec("dinner", capacity=2)),
         categories=ticket_types,
         needs_approval=random.random() < 0.5,
-        waitlist=random.choice([None, Waitlist(4)]),
+        waitlist=random.choice([None, Waitlist(size=4)]),
         payment=random.choice([ONLINE, ONLINE_OR_TRANSFER]),
     )
     event = partition.create(spec)
     state = partition.state_of(event)
     for step in range(120):
         partition.advance_time(random.choice([1, 60_000]))
-        before, ceilings = dict(state.registrations), {key: pool.ceiling for key, pool in state.pools.items()}
+        before, previous_limits = (
+            dict(state.registrations),
+            {key: pool.ceiling for key, pool in state.pools.items()},
+        )
         last_in_line = max(
             (order.arrival for order in before.values() if order.status == "waitlisted"), default=0
         )
@@ -313,10 +316,10 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
             if after.status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
                 assert (after.total_minor(), after.hold_deadline_ms, fact.charges) == (0, None, ())
         seated = [order for order in state.registrations.values() if order.status in SEATED]
-        places = [ticket.category for order in seated for ticket in order.seats if ticket.has_place]
+        occupied_types = [ticket.category for order in seated for ticket in order.seats if ticket.has_place]
         for key, pool in state.pools.items():
-            assert pool.taken == sum(key in spec.ticket_type(place).pools for place in places)
-            assert pool.taken <= max(pool.capacity, ceilings[key])
+            assert pool.taken == sum(key in spec.ticket_type(place).pools for place in occupied_types)
+            assert pool.taken <= max(pool.capacity, previous_limits[key])
         assert state.counters.open_applications == partition.statuses(event).count("applied")
 
 

@@ -1,8 +1,7 @@
 """Tests the circuit breakers and rate limits for delivery targets: webhook endpoints and the SMTP relay.
 
-`failed`, `succeeded`, `probing` and the other transitions take a `Target` and usually a time in milliseconds,
-and return the updated target. An open breaker pauses delivery and then allows one trial delivery, the probe.
-`probing` starts a probe with a deadline, and `unprobed` abandons it.
+The state transitions take a `Target` and usually a time in milliseconds, and return the updated target. An
+open breaker pauses delivery and then allows one trial delivery, the probe, which has a deadline.
 """
 
 from __future__ import annotations

@@ -75,14 +75,14 @@ def test_token_is_valid_only_for_its_holder_version(
 def test_tag_is_invalid_for_another_registration_event_or_ticket(
     registration: str, other: str, event: str, other_event: str, seat: int
 ):
-    link = SIGNER.read_link(SIGNER.link(registration, 1))
-    ticket = SIGNER.read_ticket(SIGNER.ticket(event, seat, 1))
+    link = SIGNER.read_link(SIGNER.link(registration, holder=1))
+    ticket = SIGNER.read_ticket(SIGNER.ticket(event, seat, holder=1))
     assert link is not None
     assert ticket is not None
-    assert SIGNER.verify_link(Link(other, link.tag), 1) == (registration == other)
-    assert SIGNER.verify_ticket(ticket, other_event, 1) == (event == other_event)
+    assert SIGNER.verify_link(Link(other, link.tag), holder=1) == (registration == other)
+    assert SIGNER.verify_ticket(ticket, other_event, holder=1) == (event == other_event)
     assert (
-        not SIGNER.verify_ticket(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, 1)
+        not SIGNER.verify_ticket(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, holder=1)
         or seat == 2**32 - 1
     )
 
@@ -91,9 +91,11 @@ def test_tag_is_invalid_for_another_registration_event_or_ticket(
 def test_token_signed_with_another_secret_is_invalid(secret: bytes, other_secret: bytes):
     signer, forger = Signer(secret), Signer(other_secret)
     same = secret.ljust(64, b"\0") == other_secret.ljust(64, b"\0")  # HMAC pads a short key with zeros
-    assert (verify_link(signer, forger.link(REGISTRATION_ID, 1), 1) is not None) == same
-    assert (verify_ticket(signer, forger.ticket(EVENT_ID, 1, 1), EVENT_ID, 1) is not None) == same
-    assert (signer.read_receipt(forger.receipt(COMMAND_ID, 0, 1)) is not None) == same
+    assert (verify_link(signer, forger.link(REGISTRATION_ID, holder=1), holder=1) is not None) == same
+    assert (
+        verify_ticket(signer, forger.ticket(EVENT_ID, seat=1, holder=1), EVENT_ID, holder=1) is not None
+    ) == same
+    assert (signer.read_receipt(forger.receipt(COMMAND_ID, partition=0, offset=1)) is not None) == same
 
 
 BASE32_ALPHABET = "abcdefghijklmnopqrstuvwxyz234567"
@@ -106,9 +108,18 @@ chars = st.characters(exclude_categories=["Cs"]) | st.sampled_from(BASE32_ALPHAB
 @example(5, "K")
 def test_changing_any_character_invalidates_a_token_unless_only_its_case_differs(position: int, char: str):
     for text, check in (
-        (SIGNER.link(REGISTRATION_ID, 1), lambda text: verify_link(SIGNER, text, 1) == REGISTRATION_ID),
-        (SIGNER.ticket(EVENT_ID, 7, 1), lambda text: verify_ticket(SIGNER, text, EVENT_ID, 1) == 7),
-        (SIGNER.receipt(COMMAND_ID, 0, 7), lambda text: SIGNER.read_receipt(text) is not None),
+        (
+            SIGNER.link(REGISTRATION_ID, holder=1),
+            lambda text: verify_link(SIGNER, text, holder=1) == REGISTRATION_ID,
+        ),
+        (
+            SIGNER.ticket(EVENT_ID, seat=7, holder=1),
+            lambda text: verify_ticket(SIGNER, text, EVENT_ID, holder=1) == 7,
+        ),
+        (
+            SIGNER.receipt(COMMAND_ID, partition=0, offset=7),
+            lambda text: SIGNER.read_receipt(text) is not None,
+        ),
     ):
         index = position % len(text)
         changed = text[:index] + char + text[index + 1 :]
@@ -127,7 +138,7 @@ def unicode_case_variants(letter: str) -> list[str]:
 
 def test_non_ascii_case_variants_are_rejected():
     """Unicode's case mappings turn a dotless i into I, and a long s into S."""
-    links = [SIGNER.link(entity_id(REGISTRATION, 0, 0, str(n)), 1) for n in range(20)]
+    links = [SIGNER.link(entity_id(REGISTRATION, 0, 0, str(n)), holder=1) for n in range(20)]
     variants = {letter: unicode_case_variants(letter) for letter in "iskISK"}
     assert {"ı", "ſ"} <= {char for spellings in variants.values() for char in spellings}
     tried = 0
@@ -166,16 +177,16 @@ def test_nonzero_padding_bits_in_the_last_character_are_rejected(registration: s
 @example("d1" + "a" * 10_000)
 def test_arbitrary_text_is_rejected_without_raising(text: str):
     """The examples have the prefixes of links (r1), ticket codes (T1) and receipts (d1)."""
-    assert verify_link(SIGNER, text, 1) is None
-    assert verify_ticket(SIGNER, text, EVENT_ID, 1) is None
+    assert verify_link(SIGNER, text, holder=1) is None
+    assert verify_ticket(SIGNER, text, EVENT_ID, holder=1) is None
     assert SIGNER.read_receipt(text) is None
 
 
 def test_token_of_one_kind_cannot_be_read_as_another():
     link, ticket, receipt = (
-        SIGNER.link(REGISTRATION_ID, 1),
-        SIGNER.ticket(EVENT_ID, 1, 1),
-        SIGNER.receipt(COMMAND_ID, 0, 1),
+        SIGNER.link(REGISTRATION_ID, holder=1),
+        SIGNER.ticket(EVENT_ID, seat=1, holder=1),
+        SIGNER.receipt(COMMAND_ID, partition=0, offset=1),
     )
     assert (link[:2], ticket[:2], receipt[:2]) == (LINK_PREFIX, TICKET_PREFIX, RECEIPT_PREFIX)
     assert SIGNER.read_ticket(link) is None
@@ -196,6 +207,6 @@ def test_the_tag_is_80_bits_of_hmac_sha256(secret: bytes, registration: str, hol
 
 @given(commands)
 def test_receipt_returns_the_command_id_with_its_prefix(command: str):
-    receipt = SIGNER.read_receipt(SIGNER.receipt(command, 1, 2))
+    receipt = SIGNER.read_receipt(SIGNER.receipt(command, partition=1, offset=2))
     assert receipt is not None
     assert receipt.command.startswith(COMMAND)

@@ -60,7 +60,9 @@ def test_check_in_lists_admit_a_ticket_independently(partition: Partition):
     def check_in(registration, key, **fields):
         nonlocal scans
         scans += 1
-        scan = commands.CheckIn(registration.seats[0].number, 1, f"scan-{scans}", list_key=key, **fields)
+        scan = commands.CheckIn(
+            registration.seats[0].number, holder=1, scan_id=f"scan-{scans}", list_key=key, **fields
+        )
         return partition.submit(scan, event).decision
 
     assert check_in(with_workshop, "rust").refusal is None
@@ -103,14 +105,14 @@ def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Parti
 
 
 def test_scan_without_a_list_applies_to_the_whole_event(partition: Partition):
-    """Scanners of earlier releases name no list. Their undo reverts every check-in."""
+    """Scanners that predate check-in lists name no list. Their undo reverts every check-in."""
     event = create_conference(partition)
     registration = partition.registered(event)
     scan = commands.CheckIn(
         partition.registration(registration).seats[0].number, holder=1, scan_id="a", list_key="day-1"
     )
     partition.submit(scan, event)
-    plain = replace(scan, list_key=UNSET)
-    assert partition.submit(plain, event).decision.refusal is Refusal.ALREADY_CHECKED_IN
-    assert partition.submit(replace(plain, undo=True), event).decision.refusal is None
+    scan_without_list = replace(scan, list_key=UNSET)
+    assert partition.submit(scan_without_list, event).decision.refusal is Refusal.ALREADY_CHECKED_IN
+    assert partition.submit(replace(scan_without_list, undo=True), event).decision.refusal is None
     assert partition.submit(scan, event).decision.refusal is None

@@ -44,7 +44,7 @@ EVENT_SETTINGS = {
         make_ticket_type("late", "side", window=Window(opens_ms=NOW_MS + OPEN_FOR_MS)),
         make_ticket_type("dinner", addon_to=()),
     ),
-    "waitlist": Waitlist(20),
+    "waitlist": Waitlist(size=20),
 }
 # The commands that change something. All others are refused or have nothing to do.
 ALWAYS_EFFECTIVE = {
@@ -60,6 +60,7 @@ ALWAYS_EFFECTIVE = {
     "remove_attendee",
     "transfer",
 }
+# Further commands that change something while the draw is open, due, closed and drawing.
 EFFECTIVE_BY_PHASE = (
     {"add_ticket", "move", "change_event"},
     {"add_ticket", "move", "close_draw"},
@@ -166,7 +167,7 @@ def test_entry_cannot_be_given_a_ticket_type_that_others_cannot_choose(key):
 
 
 def test_seat_freed_after_closing_goes_to_the_next_entry_not_to_an_added_guest():
-    draw = PartitionDraw(2, waitlist=Waitlist(9))
+    draw = PartitionDraw(capacity=2, waitlist=Waitlist(size=9))
     guest, *_ = draw.request(actor=Actor.ORGANIZER), draw.enter(), draw.enter()
     draw.close()
     draw.submit(commands.Cancel(guest))
@@ -210,10 +211,14 @@ def test_proof_discloses_a_list_published_after_its_beacon_round(outage_s, weakn
     draw.submit(commands.FixRound(1))
     draw.partition.advance_time(outage_s)
     (published,) = draw.submit(commands.ConfirmPublication()).facts
-    assert weaknesses_of(draw_proof(published.event_after, 0, ""), is_test=False) == weaknesses
+    assert (
+        weaknesses_of(draw_proof(published.event_after, now_ms=0, beacon_public_key=""), is_test=False)
+        == weaknesses
+    )
 
 
 def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
+    """Version 1 of the draw protocol allows a capacity change after closing, and has no results hash."""
     draw = PartitionDraw(rules=11, beacon=False)
     ids = sorted(protocol.entry_id(draw.enter()) for _ in range(5))
     draw.partition.submit(commands.AdoptRules(limits.NEWEST_RULES))
@@ -221,7 +226,7 @@ def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
     event = draw.partition.event(draw.event)
     assert draw.submit(commands.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
     *results, finished = draw.finish()
-    proof = draw_proof(finished.event_after, 0, "")
+    proof = draw_proof(finished.event_after, now_ms=0, beacon_public_key="")
     assert (proof.protocol, proof.results_hash) == ("veltrix-draw-1", None)
     assert verify(proof, ids).order == [protocol.entry_id(fact.registration.id) for fact in results]
 
@@ -229,7 +234,7 @@ def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
 @pytest.mark.parametrize("phase", [1, 2, 3], ids=["due", "closed", "drawing"])
 def test_withdrawals_after_closing_change_nobody_elses_outcome(phase):
     """The seats of withdrawn winners go to the waitlist afterwards, and not to a latecomer."""
-    draw = PartitionDraw(2, waitlist=Waitlist(20))
+    draw = PartitionDraw(capacity=2, waitlist=Waitlist(size=20))
     entries = [draw.enter() for _ in range(8)]
     for step in (lambda: draw.partition.advance_time(600), draw.close, draw.reveal)[:phase]:
         step()
@@ -255,7 +260,7 @@ def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
     draw.submit(commands.Cancel(early), Actor.ORGANIZER)
     draw.close()
     assert draw.submit(commands.Cancel(late), Actor.REGISTRANT).facts[0].kind == "registration.cancelled"
-    proof = draw_proof(draw.finish()[-1].event_after, 0, "")
+    proof = draw_proof(draw.finish()[-1].event_after, now_ms=0, beacon_public_key="")
     assert (proof.protocol, proof.removals) == ("veltrix-draw-2", None)
     # The published entry list: a header, then each entry's id and number of tickets.
     file = f"seats 4\noutside 0\n{protocol.entry_id(late)} 1\n"
@@ -263,7 +268,7 @@ def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
 
 
 def test_the_audit_accepts_a_winner_whose_day_was_cancelled():
-    """The entry wins as the files say, and its order ends."""
+    """The published results list the entry as a winner, although its order is then cancelled."""
     days = tuple(Day(f"day-{day}", f"2031-04-0{day}T10:00", f"2031-04-0{day}T22:00") for day in (1, 2))
     draw = PartitionDraw(
         days=days,

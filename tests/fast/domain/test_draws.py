@@ -5,7 +5,7 @@ secret, together with a round of a public randomness beacon, determines their or
 
 `PartitionDraw` runs a draw in memory, by default for three seats and closing after 600 seconds. `request`
 creates an unverified entry, `enter` a verified one, and `finish` completes the draw and returns its facts
-(recorded state changes). An entry's `place` is its drawn position, and "box" is a sample mailbox.
+(recorded state changes). An entry's `place` is its drawn position.
 """
 
 from dataclasses import replace
@@ -69,7 +69,7 @@ def change_event(draw, /, **changes):
 def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
     """The draw spans several decisions and ignores the waitlist's size limit."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
-    draw = PartitionDraw(3)
+    draw = PartitionDraw(capacity=3)
     entries = [draw.enter() for _ in range(10)]
     order, results = published_order(entries), drawn_registrations(draw.finish())
     assert order != entries
@@ -113,12 +113,12 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
     """Verifying twice changes nothing."""
     draw = PartitionDraw()
     first, second = draw.request(), draw.request()
-    draw.verify(first, "box")
-    assert (draw.verify(first, "box").decision.refusal, draw.verify(first, "box").facts) == (None, [])
-    assert draw.verify(second, "box").decision.refusal is Refusal.ALREADY_ENTERED
+    draw.verify(first, "mailbox")
+    assert (draw.verify(first, "mailbox").decision.refusal, draw.verify(first, "mailbox").facts) == (None, [])
+    assert draw.verify(second, "mailbox").decision.refusal is Refusal.ALREADY_ENTERED
     draw.submit(commands.Cancel(first), Actor.REGISTRANT)
     assert draw.partition.state_of(draw.event).counters.listed_entries == 0
-    assert kinds(draw.verify(draw.request(), "box")) == [FactKind.REGISTRATION_ENTERED]
+    assert kinds(draw.verify(draw.request(), "mailbox")) == [FactKind.REGISTRATION_ENTERED]
     assert draw.close().facts[0].event_after.draw.entries == 1
 
 
@@ -126,18 +126,18 @@ def test_refused_verification_silently_ends_the_entry_unless_the_sale_is_only_cl
     draw = PartitionDraw()
     first, second = draw.request(), draw.request()
     draw.submit(commands.CloseEvent())
-    assert draw.verify(first, "box").decision.refusal is Refusal.NOT_OPEN
+    assert draw.verify(first, "mailbox").decision.refusal is Refusal.NOT_OPEN
     draw.submit(commands.OpenEvent())
-    assert draw.verify(first, "box").decision.refusal is None
-    (ended,) = draw.verify(second, "box").facts
+    assert draw.verify(first, "mailbox").decision.refusal is None
+    (ended,) = draw.verify(second, "mailbox").facts
     assert (ended.registration.status, addressees(ended)) == ("cancelled", [])
     draw.finish()
-    again = draw.verify(second, "box")
+    again = draw.verify(second, "mailbox")
     assert (again.decision.refusal, again.facts) == (Refusal.ALREADY_ENTERED, [])
 
 
 def test_erasure_cancels_entries_but_not_winners_or_ordinary_registrations():
-    draw = PartitionDraw(1, waitlist=Waitlist(9))
+    draw = PartitionDraw(capacity=1, waitlist=Waitlist(size=9))
     early, *listed = (draw.enter() for _ in range(5))
     skipped, winner, waiting, last = published_order(listed, seats=1, erased=1)
 
@@ -171,18 +171,24 @@ def test_withdrawing_after_closing_changes_no_place():
 
 
 def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries():
-    draw = PartitionDraw(1, waitlist=Waitlist(9))
-    slow, slowest = draw.request(), draw.request()
+    draw = PartitionDraw(capacity=1, waitlist=Waitlist(size=9))
+    verified_late, verified_last = draw.request(), draw.request()
     order = published_order([draw.enter() for _ in range(3)], seats=1)
     draw.partition.advance_time(600)
     late = draw.request()
     draw.close()
-    draw.verify(slow)
-    assert [result.id for result in drawn_registrations(draw.finish())] == [*order, late, slow]
+    draw.verify(verified_late)
+    assert [result.id for result in drawn_registrations(draw.finish())] == [*order, late, verified_late]
     newcomer = draw.request()
-    assert kinds(draw.verify(slowest)) == [FactKind.REGISTRATION_WAITLISTED]
-    ((_, line),) = draw.partition.state_of(draw.event).waiting.lines()
-    assert [registration_id for _, registration_id in line] == [*order[1:], late, slow, newcomer, slowest]
+    assert kinds(draw.verify(verified_last)) == [FactKind.REGISTRATION_WAITLISTED]
+    ((_, waitlist),) = draw.partition.state_of(draw.event).waiting.lines()
+    assert [registration_id for _, registration_id in waitlist] == [
+        *order[1:],
+        late,
+        verified_late,
+        newcomer,
+        verified_last,
+    ]
 
 
 def test_late_arrivals_stay_under_the_unpaid_limit():
@@ -193,11 +199,11 @@ def test_late_arrivals_stay_under_the_unpaid_limit():
         seats_per_registration=1,
         unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1),
     )
-    first, second = (draw.request(origin=Origin("network", "box")) for _ in range(2))
+    first, second = (draw.request(origin=Origin("network", "mailbox")) for _ in range(2))
     draw.close()
-    assert draw.verify(first, "box").decision.refusal is None
-    assert draw.verify(second, "box").decision.refusal is Refusal.MAILBOX_UNPAID
-    late = draw.partition.register(draw.event, origin=Origin("network", "box"))
+    assert draw.verify(first, "mailbox").decision.refusal is None
+    assert draw.verify(second, "mailbox").decision.refusal is Refusal.MAILBOX_UNPAID
+    late = draw.partition.register(draw.event, origin=Origin("network", "mailbox"))
     assert late.decision.refusal is Refusal.MAILBOX_UNPAID
 
 
@@ -205,14 +211,14 @@ def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type()
     """Unlike a listed entry, a late one needs no unique mailbox."""
     categories = (make_ticket_type("free"), *PAID_EVENT_SETTINGS["categories"])
     terms = PAID_EVENT_SETTINGS | {"categories": categories, "seats_per_registration": 1}
-    draw = PartitionDraw(9, **terms, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1))
+    draw = PartitionDraw(capacity=9, **terms, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1))
     listed = draw.enter("free")
-    move = commands.Move(listed, seat=1, category="std", origin=Origin("network", "box"))
+    move = commands.Move(listed, seat=1, category="std", origin=Origin("network", "mailbox"))
     refusals = [draw.submit(move, Actor.REGISTRANT).decision.refusal]
     draw.close()
     for entry in draw.request("free"), draw.request("free"):
         (ticket,) = draw.partition.registration(entry).seats
-        move = commands.Move(entry, ticket.number, "std", origin=Origin("network", "box"))
+        move = commands.Move(entry, ticket.number, "std", origin=Origin("network", "mailbox"))
         refusals.append(draw.submit(move, Actor.REGISTRANT).decision.refusal)
     assert refusals == [None, None, Refusal.MAILBOX_UNPAID]
 
@@ -243,15 +249,15 @@ def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
 def test_confirming_a_hold_gives_an_entry_no_seat():
     """One mailed code serves to confirm a hold or to verify an entry, so the rules must check which."""
     draw = PartitionDraw(**PAID_EVENT_SETTINGS)
-    entry = draw.request(origin=Origin("network", "box"))
+    entry = draw.request(origin=Origin("network", "mailbox"))
     assert (
-        draw.submit(commands.ConfirmHold(entry, mailbox="box"), Actor.REGISTRANT).decision.refusal
+        draw.submit(commands.ConfirmHold(entry, mailbox="mailbox"), Actor.REGISTRANT).decision.refusal
         is Refusal.NOT_HELD
     )
 
 
 def test_winners_and_promoted_entries_have_three_days_to_pay():
-    draw = PartitionDraw(1, **PAID_EVENT_SETTINGS)
+    draw = PartitionDraw(capacity=1, **PAID_EVENT_SETTINGS)
     entries = [draw.enter() for _ in range(2)]
     assert not any(draw.partition.registration(entry).account.charges for entry in entries)
     winner, _ = drawn_registrations(draw.finish())
@@ -263,7 +269,7 @@ def test_winners_and_promoted_entries_have_three_days_to_pay():
 def test_addons_wait_in_the_drawn_order():
     pools = (PoolSpec("main", capacity=9), PoolSpec("side", capacity=1))
     ticket_types = (make_ticket_type("std"), make_ticket_type("dinner", "side", addon_to=()))
-    draw = PartitionDraw(pools=pools, categories=ticket_types, waitlist=Waitlist(9))
+    draw = PartitionDraw(pools=pools, categories=ticket_types, waitlist=Waitlist(size=9))
     order = published_order([draw.enter(addons=((0, "dinner"),)) for _ in range(6)], seats=9)
     draw.finish()
     promoted = [draw.submit(commands.Cancel(entry)).facts[-1].registration.id for entry in order[:-1]]
@@ -272,7 +278,7 @@ def test_addons_wait_in_the_drawn_order():
 
 def test_added_and_invited_people_bypass_the_draw():
     draw = PartitionDraw()
-    added, invited = draw.request(actor=Actor.ORGANIZER), draw.request(invitation=commands.Invited(1))
+    added, invited = draw.request(actor=Actor.ORGANIZER), draw.request(invitation=commands.Invited(number=1))
     for registration in map(draw.partition.registration, (added, invited)):
         assert (registration.status, registration.entry) == ("confirmed", UNSET)
 
@@ -433,7 +439,8 @@ async def replay(log, *, reloads):
     ledger = MemoryLedger()
     owner = await gateway(ledger)
     await owner.decide(owner.envelope(commands.AdoptRules(limits.NEWEST_RULES)))
-    for envelope, owner.now_ms in log:
+    for envelope, now_ms in log:
+        owner.now_ms = now_ms
         if reloads:
             owner.state.events.clear()
         await owner.decide(envelope)
@@ -446,12 +453,12 @@ async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed,
     """The invariants must hold too, and arrival numbers must be unique."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     log = run_random_draw(seed, mode)
-    kept, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)
-    assert await rows(reloaded) == await rows(kept)
-    facts = await kept.facts(0, 0, 10_000)
+    continuous, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)
+    assert await rows(reloaded) == await rows(continuous)
+    facts = await continuous.facts(partition=0, after_seq=0, limit=10_000)
     assert [numbered.fact.kind for numbered in facts].count(FactKind.DRAW_FINISHED) == 1
     assert len(drawn_registrations(numbered.fact for numbered in facts)) > 3
     assert [*check_seats(facts), *check_draws(facts, lambda _, signature: signature == SIGNATURE)] == []
-    owners = {}
+    id_by_arrival = {}
     for registration in filter(None, (numbered.fact.registration for numbered in facts)):
-        assert owners.setdefault(registration.arrival, registration.id) == registration.id
+        assert id_by_arrival.setdefault(registration.arrival, registration.id) == registration.id

@@ -595,8 +595,8 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
         return Fault(*parts)
 
     monkeypatch.setattr(validation, "Fault", record_call_site)
-    entered = Event("evt_1", "org_1", replace(VALID_SPEC, draw=DRAW), "key", created_ms=0, changed_ms=0)
-    proving = replace(VALID_SPEC, draw=replace(DRAW, proves_winners=True))
+    draw_event = Event("evt_1", "org_1", replace(VALID_SPEC, draw=DRAW), "key", created_ms=0, changed_ms=0)
+    proving_spec = replace(VALID_SPEC, draw=replace(DRAW, proves_winners=True))
     checks: list[Callable[[], object]] = [
         *(lambda changes=row[0]: check_spec(replace(VALID_SPEC, **changes)) for row in INVALID_CASES),
         *(
@@ -604,12 +604,12 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
             for row in FORBIDDEN_CHANGES
         ),
         *(
-            lambda draw=draw: check_entered_draw(entered, replace(VALID_SPEC, draw=draw), DRAW.closes_ms)
+            lambda draw=draw: check_entered_draw(draw_event, replace(VALID_SPEC, draw=draw), DRAW.closes_ms)
             for draw in (None, replace(DRAW, beacon=False), Draw(0))
         ),
-        lambda: check_entered_draw(entered, replace(VALID_SPEC, draw=Draw(1)), 0),
+        lambda: check_entered_draw(draw_event, replace(VALID_SPEC, draw=Draw(1)), 0),
         lambda: check_entered_draw(
-            replace(entered, spec=proving), replace(proving, pools=()), DRAW.closes_ms
+            replace(draw_event, spec=proving_spec), replace(proving_spec, pools=()), DRAW.closes_ms
         ),
         lambda: check_change(SPEC_WITH_SLOTS, VALID_SPEC, published=True),
         lambda: check_booked_slots(SPEC_WITH_SLOTS, SPEC_WITH_CLOSED_SLOT, {"day-1/1": 1}),

@@ -52,10 +52,10 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     assert fact.registration.seats[0] == party.seats[0]
 
 
-@pytest.mark.parametrize("friends", [True, False])
+@pytest.mark.parametrize("lists_friend", [True, False])
 @pytest.mark.parametrize("version", [VERSION_7, VERSION_8, NEWEST_RULES])
-def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(version, friends):
-    """`friends` says whether the correction names the friend's ticket, whose link old rules then keep
+def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(version, lists_friend):
+    """`lists_friend` says whether the correction names the friend's ticket, whose link old rules then keep
     valid.
     """
     partition = under_rules(version)
@@ -67,17 +67,17 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
         "new",
         dummy_payload("cmd_" + "1" * 32),
         corrects=True,
-        friends=(ticket.number,) if friends else UNSET,
+        friends=(ticket.number,) if lists_friend else UNSET,
     )
     corrected = registration_after(submit_as_buyer(partition, party, body))
     assert [1 in ticket.link_holders() for ticket in corrected.seats] == [
         False,
-        friends and version < NEWEST_RULES,
+        lists_friend and version < NEWEST_RULES,
     ]
     claim = commands.ChangeAnswers(party.id, "friend", dummy_payload("cmd_" + "2" * 32), form_version=1)
     claimed = registration_after(submit_as_attendee(partition, corrected, corrected.seats[1], claim))
     after_cancel = registration_after(submit_as_buyer(partition, claimed, commands.Cancel(party.id)))
-    friend_keeps_ticket = version == VERSION_7 and not friends
+    friend_keeps_ticket = version == VERSION_7 and not lists_friend
     # Cancelling a whole registration changes its status, but not its tickets' `active` flags.
     assert [ticket.active for ticket in after_cancel.seats] == (
         [False, True] if friend_keeps_ticket else [True, True]

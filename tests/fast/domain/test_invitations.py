@@ -26,7 +26,7 @@ from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
 
 # Invitation number 50, for Ada and one companion.
-ADA_INVITATION = Invited(50, companions=1)
+ADA_INVITATION = Invited(number=50, companions=1)
 
 
 def create_invitation_only_event(**changes):
@@ -36,7 +36,7 @@ def create_invitation_only_event(**changes):
 
 def test_only_invited_people_and_organizers_register():
     """The public is refused, also where a waitlist has room."""
-    partition, event = create_invitation_only_event(waitlist=Waitlist(5))
+    partition, event = create_invitation_only_event(waitlist=Waitlist(size=5))
     assert partition.register(event).decision.refusal is Refusal.NOT_INVITED
     partition.registered(event, actor=Actor.ORGANIZER)
     assert partition.registration(partition.registered(event, invitation=ADA_INVITATION)).invitation == 50
@@ -52,13 +52,15 @@ def test_too_many_companions_are_refused_without_consuming_the_invitation():
 @pytest.mark.parametrize("capacity", [10, 1])
 def test_invitation_is_in_use_until_its_registration_is_cancelled(capacity):
     """With a capacity of 1, Ada is only waitlisted, which uses the invitation too."""
-    partition, event = create_invitation_only_event(capacity=capacity, waitlist=Waitlist(5))
-    partition.registered(event, invitation=Invited(49))
+    partition, event = create_invitation_only_event(capacity=capacity, waitlist=Waitlist(size=5))
+    partition.registered(event, invitation=Invited(number=49))
     first = partition.registered(event, invitation=ADA_INVITATION)
     assert partition.register(event, invitation=ADA_INVITATION).decision.refusal is Refusal.INVITATION_USED
     partition.submit(Cancel(first), event)
     partition.registered(event, invitation=ADA_INVITATION)
-    assert partition.register(event, invitation=Invited(49)).decision.refusal is Refusal.INVITATION_USED
+    assert (
+        partition.register(event, invitation=Invited(number=49)).decision.refusal is Refusal.INVITATION_USED
+    )
 
 
 @pytest.mark.parametrize("seat", [None, 1])

@@ -64,6 +64,7 @@ class RulesMachine(RuleBasedStateMachine):
         self.model_version = min(self.rules_version, VERSION_4)
         """Version that limits which features the generated events and commands use."""
         self.model = (Naive if self.rules_version < VERSION_4 else NaiveTicketing)(self.promotions_max)
+        # Rules version 13 changed these two behaviours.
         self.model.sells_after_the_end = self.rules_version < 13
         self.model.promotes_with_addons = self.rules_version >= 13
         self.generator = CommandGenerator(self.partition, [])
@@ -164,7 +165,7 @@ class RulesMachine(RuleBasedStateMachine):
             )
             for other in waiters(event):
                 if other.arrival < arrival:
-                    assert other.needs - needs, f"{model_order.id} passed {other.registration.id}"
+                    assert other.needs - needs, f"{model_order.id} overtook {other.registration.id}"
 
     def _check_snapshots(self, judgement: Judgement) -> None:
         """Assert that applying only the facts to a replica reproduces the state."""
@@ -217,15 +218,15 @@ def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
     """Assert that the waitlist matches the model, both live and when rebuilt from registrations."""
     expected: dict[Any, list[tuple[int, str]]] = {}
     for waiter in waiters(model_event):
-        need = tuple(sorted(waiter.needs.items()))
+        pool_demand = tuple(sorted(waiter.needs.items()))
         key = (
             waiter.registration.id
             if waiter.addon is None
             else addon_key(waiter.registration.id, waiter.addon.number)
         )
-        expected.setdefault(need, []).append((waiter.arrival, key))
+        expected.setdefault(pool_demand, []).append((waiter.arrival, key))
         assert key in state.waiting
-        assert state.waiting.waits_for(need)
+        assert state.waiting.waits_for(pool_demand)
     loaded = EventState(state.event, state.pools)
     waiting = [
         registration
@@ -238,9 +239,9 @@ def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
     loaded.load_waiting_addons(
         [registration for registration in waiting if registration.status is not RegistrationStatus.WAITLISTED]
     )
-    for line in (state.waiting, loaded.waiting):
-        assert {need: list(places) for need, places in line.lines()} == expected
-        assert len(line) == sum(len(places) for places in expected.values())
+    for waitlist in (state.waiting, loaded.waiting):
+        assert {pool_demand: list(entries) for pool_demand, entries in waitlist.lines()} == expected
+        assert len(waitlist) == sum(len(entries) for entries in expected.values())
 
 
 def check_people_and_codes(state: EventState, model_event: ModelEvent) -> None:

@@ -42,7 +42,7 @@ OCCURRENCE = event_spec(
     2,
     categories=(make_ticket_type("std", price_minor=1_200),),
     payment=PaymentTerms(at_door=True),
-    waitlist=Waitlist(5),
+    waitlist=Waitlist(size=5),
 )
 
 
@@ -67,21 +67,23 @@ def record_payment(partition, registration, amount_minor=9_000):
     return registration_after(partition.submit(body, registration.event, actor=Actor.SYSTEM))
 
 
-def use_visits(partition, card, *visits, starts_ms=0):
+def use_visits(partition, visit_pass, *visits, starts_ms=0):
     """Use the pass for each visit, and return the last judgement."""
     judgements = [
-        partition.submit(commands.UsePass(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
+        partition.submit(
+            commands.UsePass(visit_pass.id, visit, "evt_1", starts_ms), visit_pass.event, actor=Actor.SYSTEM
+        )
         for visit in visits
     ]
     return judgements[-1]
 
 
-def return_visit(partition, card, visit):
-    return partition.submit(commands.ReturnVisit(card.id, visit), card.event, actor=Actor.SYSTEM)
+def return_visit(partition, visit_pass, visit):
+    return partition.submit(commands.ReturnVisit(visit_pass.id, visit), visit_pass.event, actor=Actor.SYSTEM)
 
 
-def reload_pass(partition, card):
-    return partition.state.events[card.event].registrations[card.id]
+def reload_pass(partition, visit_pass):
+    return partition.state.events[visit_pass.event].registrations[visit_pass.id]
 
 
 def test_pass_allows_only_its_number_of_visits(partition: Partition, paid_pass):
@@ -123,10 +125,10 @@ def test_held_pass_cannot_be_used(partition: Partition):
 
 
 def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partition):
-    card = registration_after(partition.register(partition.create(PASS_SALE), "card"))
-    assert card.status is RegistrationStatus.CONFIRMED
-    assert use_visits(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
-    assert use_visits(partition, record_payment(partition, card), "v2").decision.refusal is None
+    visit_pass = registration_after(partition.register(partition.create(PASS_SALE), "card"))
+    assert visit_pass.status is RegistrationStatus.CONFIRMED
+    assert use_visits(partition, visit_pass, "v1").decision.refusal is Refusal.CARD_USED_UP
+    assert use_visits(partition, record_payment(partition, visit_pass), "v2").decision.refusal is None
 
 
 def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, paid_pass):
@@ -181,9 +183,9 @@ def test_withdrawal_is_refused_for_an_ordinary_ticket(partition: Partition):
 
 def test_holder_cannot_cancel_a_pass_even_if_the_event_allows_returns(partition: Partition):
     event = partition.create(replace(PASS_SALE, returning=True))
-    card = record_payment(partition, registration_after(partition.register(event, "card")))
+    visit_pass = record_payment(partition, registration_after(partition.register(event, "card")))
     assert (
-        submit_as_buyer(partition, card, commands.Cancel(card.id)).decision.refusal
+        submit_as_buyer(partition, visit_pass, commands.Cancel(visit_pass.id)).decision.refusal
         is Refusal.ORGANIZER_MUST_CHANGE
     )
 
@@ -217,9 +219,11 @@ def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: P
 def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
     event = partition.create(OCCURRENCE)
     registration = registration_after(partition.register(event, visit=PassVisit("v", "reg_1")))
-    box = replace(registration.box, key_id="key_2")
+    payload = replace(registration.box, key_id="key_2")
     judgement = submit_as_buyer(
-        partition, registration, commands.Transfer(registration.id, "bo", box, registration.seats[0].number)
+        partition,
+        registration,
+        commands.Transfer(registration.id, "bo", payload, registration.seats[0].number),
     )
     previous = judgement.facts[0].registration
     assert (previous.status, has_visit(previous)) == (RegistrationStatus.CANCELLED, True)
@@ -227,9 +231,9 @@ def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
 
 def transfer_pass(partition, registration):
     """Transfer the first pass, and return the previous and the new holder's registrations."""
-    seat, box = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
+    seat, payload = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
     judgement = partition.submit(
-        commands.Transfer(registration.id, f"after {registration.person}", box, seat), registration.event
+        commands.Transfer(registration.id, f"after {registration.person}", payload, seat), registration.event
     )
     return [fact.registration for fact in judgement.facts]
 
@@ -256,25 +260,25 @@ def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, p
 )
 def test_splitting_two_passes_preserves_the_total_visits(partition: Partition, used, correction, left):
     """Used visits and corrections are charged first to the pass that is kept."""
-    both = record_payment(
+    two_passes = record_payment(
         partition, registration_after(partition.register(partition.create(PASS_SALE), "card", "card")), 18_000
     )
-    partition.submit(commands.CorrectPass(both.id, correction), both.event)
-    use_visits(partition, both, *(f"v{number}" for number in range(used)))
-    assert visits_left(PASS_SALE, reload_pass(partition, both)) == sum(left)
-    assert [visits_left(PASS_SALE, half) for half in transfer_pass(partition, both)] == left
+    partition.submit(commands.CorrectPass(two_passes.id, correction), two_passes.event)
+    use_visits(partition, two_passes, *(f"v{number}" for number in range(used)))
+    assert visits_left(PASS_SALE, reload_pass(partition, two_passes)) == sum(left)
+    assert [visits_left(PASS_SALE, half) for half in transfer_pass(partition, two_passes)] == left
 
 
 def test_a_withdrawal_does_not_count_a_transferred_pass(partition: Partition):
     """Three of ten visits are charged, not three of twenty. The preview says the same."""
-    both = record_payment(
+    two_passes = record_payment(
         partition, registration_after(partition.register(partition.create(PASS_SALE), "card", "card")), 18_000
     )
-    use_visits(partition, both, "v1", "v2", "v3")
-    remaining, _ = transfer_pass(partition, both)
-    event = partition.event(both.event)
+    use_visits(partition, two_passes, "v1", "v2", "v3")
+    remaining, _ = transfer_pass(partition, two_passes)
+    event = partition.event(two_passes.event)
     preview = statement_of(event, if_withdrawn(event, remaining, partition.now_ms, ()))
     statement = statement_of(
-        event, registration_after(submit_as_buyer(partition, remaining, commands.Withdraw(both.id)))
+        event, registration_after(submit_as_buyer(partition, remaining, commands.Withdraw(two_passes.id)))
     )
     assert (statement.fee_minor, statement.owed_minor, preview) == (2_700, 6_300, statement)

@@ -197,9 +197,11 @@ def register_unpaid(reasons: Reasons) -> Judgement:
 def register(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(replace(SPEC, waitlist=Waitlist(1)))
-    used = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
+    used_code = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
     invitation = commands.Invited(7, companions=9) if R.INVITATION_USED in reasons else UNSET
-    partition.register(event, "std", person="first", form_version=2, access_code=used, invitation=invitation)
+    partition.register(
+        event, "std", person="first", form_version=2, access_code=used_code, invitation=invitation
+    )
     if R.ALREADY_REGISTERED in reasons:
         partition.register(event, "std", person="we", form_version=2)
     if R.WAITLIST_FULL in reasons:
@@ -213,7 +215,7 @@ def register(reasons: Reasons) -> Judgement:
         partition.submit(commands.CloseEvent(), event)
     code: str | None = "good"
     if R.ACCESS_CODE_USED_UP in reasons:
-        code = used
+        code = used_code
     elif R.ACCESS_CODE_INVALID in reasons:
         code = "wrong"
     if R.ACCESS_CODE_REQUIRED in reasons:
@@ -240,11 +242,11 @@ class TargetRegistration:
         may_leave = R.ORGANIZER_MUST_CHANGE not in reasons
         spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
         if card:
-            cards = tuple(
+            passes = tuple(
                 replace(ticket_type, card=PassTerms(visits=1, months=1, ticket="std"))
                 for ticket_type in spec.categories[:1]
             )
-            spec = replace(spec, categories=(*cards, *spec.categories[1:]))
+            spec = replace(spec, categories=(*passes, *spec.categories[1:]))
         if R.PAYMENT_REFUSED in reasons:
             spec = replace(spec, payment=PaymentTerms(transfer=BankTransfer("We", "DE02", days=14)))
         if R.PRACTICE_TICKET in reasons:
@@ -287,24 +289,24 @@ class TargetRegistration:
 
 
 def confirm_hold(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
+    order = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
     if R.NOT_HELD in reasons and R.ORGANIZER_MUST_CONFIRM in reasons:
         spec = replace(SPEC, holds=Holds(60, registrant_may_confirm=False))
-        subject.partition.submit(commands.ChangeEvent(spec, if_version=2), subject.event)
-    return subject.send(lambda registration, _: commands.ConfirmHold(registration))
+        order.partition.submit(commands.ChangeEvent(spec, if_version=2), order.event)
+    return order.send(lambda registration, _: commands.ConfirmHold(registration))
 
 
 def _decide_application(reasons: Reasons, command: Callable[[str, int], commands.Command]) -> Judgement:
-    subject = TargetRegistration(reasons)
-    partition, event = subject.partition, subject.event
+    order = TargetRegistration(reasons)
+    partition, event = order.partition, order.event
     spec = replace(SPEC, needs_approval=True)
     partition.submit(commands.ChangeEvent(spec, if_version=2), event)
     if R.NOT_APPLIED not in reasons:
-        subject.id = partition.registered(event, "std", form_version=2)
+        order.id = partition.registered(event, "std", form_version=2)
     if R.FULL in reasons:
         partition.submit(commands.ChangeEvent(with_capacity(spec, main=2), if_version=3), event)
-    subject.by_registrant = bool(reasons & {R.ORGANIZER_MUST_CONFIRM, R.LINK_REPLACED})
-    return subject.send(command)
+    order.by_registrant = bool(reasons & {R.ORGANIZER_MUST_CONFIRM, R.LINK_REPLACED})
+    return order.send(command)
 
 
 def approve(reasons: Reasons) -> Judgement:
@@ -349,55 +351,55 @@ def give_up_beacon(reasons: Reasons) -> Judgement:
 
 
 def extend_hold(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
-    return subject.send(lambda registration, _: commands.ExtendHold(registration, ttl_s=60))
+    order = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
+    return order.send(lambda registration, _: commands.ExtendHold(registration, ttl_s=60))
 
 
 def release_hold(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
-    return subject.send(lambda registration, _: commands.ReleaseHold(registration))
+    order = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
+    return order.send(lambda registration, _: commands.ReleaseHold(registration))
 
 
 def expire_hold(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons, held=True)
-    subject.partition.advance_time(59 if R.HOLD_NOT_DUE in reasons else 60)
-    return subject.send(lambda registration, _: commands.ExpireHold(registration, hold_number=1))
+    order = TargetRegistration(reasons, held=True)
+    order.partition.advance_time(59 if R.HOLD_NOT_DUE in reasons else 60)
+    return order.send(lambda registration, _: commands.ExpireHold(registration, hold_number=1))
 
 
 def pay(reasons: Reasons) -> Judgement:
     """Record a payment, or provoke a refusal by refunding money that was never paid."""
-    subject = TargetRegistration(reasons)
-    subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
+    order = TargetRegistration(reasons)
+    order.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     amount_minor = -1 if R.PAYMENT_REFUSED in reasons else 1
-    return subject.send(lambda registration, _: commands.RecordPayment(registration, "we", amount_minor))
+    return order.send(lambda registration, _: commands.RecordPayment(registration, "we", amount_minor))
 
 
 def refund(reasons: Reasons) -> Judgement:
     """Manually refund an overpayment, whose refund may already be in progress."""
-    subject, source = TargetRegistration(reasons), MoneySource.TRANSFER
-    subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
-    subject.partition.submit(
-        commands.RecordPayment(subject.id, "we", amount_minor=1, payment="pay_1"), subject.event
+    order, source = TargetRegistration(reasons), MoneySource.TRANSFER
+    order.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
+    order.partition.submit(
+        commands.RecordPayment(order.id, "we", amount_minor=1, payment="pay_1"), order.event
     )
     if R.REFUND_IN_PROGRESS in reasons:
         begin = commands.BeginRefund(
-            subject.id, "we", "rfd_1", amount_minor=1, source=source, reference="", payments=("pay_1",)
+            order.id, "we", "rfd_1", amount_minor=1, source=source, reference="", payments=("pay_1",)
         )
-        subject.partition.submit(begin, subject.event)
-    return subject.send(
+        order.partition.submit(begin, order.event)
+    return order.send(
         lambda registration, _: commands.RecordRefund(registration, "we", amount_minor=1, source=source)
     )
 
 
 def choose_addon(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons)
-    subject.only_seat = R.ORGANIZER_MUST_CHANGE in reasons
-    target = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
-    _change_offer(subject, reasons)
+    order = TargetRegistration(reasons)
+    order.only_seat = R.ORGANIZER_MUST_CHANGE in reasons
+    type_key = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
+    _change_offer(order, reasons)
     if R.UNKNOWN_CATEGORY in reasons:
-        target = "none"
+        type_key = "none"
     slot = "none/1" if R.SLOT_NOT_OFFERED in reasons else UNSET
-    return subject.send(lambda registration, seat: commands.ChooseAddOn(registration, seat, target, slot))
+    return order.send(lambda registration, seat: commands.ChooseAddOn(registration, seat, type_key, slot))
 
 
 def change_seats(reasons: Reasons) -> Judgement:
@@ -416,17 +418,17 @@ def cancel_ticket(reasons: Reasons) -> Judgement:
 
 
 def change_ticket_type(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons)
-    target = "dinner" if R.ADDON_NOT_ALLOWED in reasons else "other"
-    _change_offer(subject, reasons)
+    order = TargetRegistration(reasons)
+    type_key = "dinner" if R.ADDON_NOT_ALLOWED in reasons else "other"
+    _change_offer(order, reasons)
     if R.UNKNOWN_CATEGORY in reasons:
-        target = "none"
-    return subject.send(lambda registration, seat: commands.Move(registration, seat, target))
+        type_key = "none"
+    return order.send(lambda registration, seat: commands.Move(registration, seat, type_key))
 
 
-def _change_offer(subject: TargetRegistration, reasons: Reasons) -> None:
+def _change_offer(order: TargetRegistration, reasons: Reasons) -> None:
     """Take the ticket types off sale, raise their price or sell them out, as the reasons require."""
-    spec = subject.partition.event(subject.event).spec
+    spec = order.partition.event(order.event).spec
     if R.CATEGORY_NOT_ON_SALE in reasons:
         spec = replace(
             spec,
@@ -440,24 +442,24 @@ def _change_offer(subject: TargetRegistration, reasons: Reasons) -> None:
         )
     if R.FULL in reasons:
         spec = with_capacity(spec, side=0)
-    subject.partition.submit(commands.ChangeEvent(spec, if_version=2), subject.event)
+    order.partition.submit(commands.ChangeEvent(spec, if_version=2), order.event)
 
 
 def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
-    subject = TargetRegistration(reasons)
-    partition = subject.partition
-    partition.register(subject.event, "std", person="they", form_version=2)
+    order = TargetRegistration(reasons)
+    partition = order.partition
+    partition.register(order.event, "std", person="they", form_version=2)
     spec = replace(
-        partition.event(subject.event).spec,
+        partition.event(order.event).spec,
         one_per_email=R.ALREADY_REGISTERED in reasons,
         seats_per_person=2 if whole else 1,
     )
     if R.SEATS_PER_PERSON not in reasons:
         spec = replace(spec, seats_per_person=None)
-    partition.submit(commands.ChangeEvent(spec, if_version=2), subject.event)
-    box = dummy_payload("cmd_" + "0" * 32)
-    return subject.send(
-        lambda registration, seat: commands.Transfer(registration, "they", box, None if whole else seat)
+    partition.submit(commands.ChangeEvent(spec, if_version=2), order.event)
+    payload = dummy_payload("cmd_" + "0" * 32)
+    return order.send(
+        lambda registration, seat: commands.Transfer(registration, "they", payload, None if whole else seat)
     )
 
 
@@ -471,9 +473,9 @@ def transfer_ticket(reasons: Reasons) -> Judgement:
 
 def change_answers(reasons: Reasons) -> Judgement:
     version = 1 if R.FORM_VERSION_OUTDATED in reasons else 2
-    box = dummy_payload("cmd_" + "0" * 32)
+    payload = dummy_payload("cmd_" + "0" * 32)
     return TargetRegistration(reasons).send(
-        lambda registration, _: commands.ChangeAnswers(registration, "we", box, version)
+        lambda registration, _: commands.ChangeAnswers(registration, "we", payload, version)
     )
 
 
@@ -486,26 +488,26 @@ def check_in(reasons: Reasons) -> Judgement:
 
 
 def check_in_on_list(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons)
-    partition, event = subject.partition, subject.event
+    order = TargetRegistration(reasons)
+    partition, event = order.partition, order.event
     day = CheckInList("day", text("Day"), window=Window(opens_ms=None, closes_ms=partition.now_ms + 30_000))
     spec = replace(partition.event(event).spec, check_in_lists=(day,))
     partition.submit(commands.ChangeEvent(spec, if_version=2), event)
     if R.ALREADY_CHECKED_IN in reasons:
-        partition.submit(commands.CheckIn(subject.seat, holder=1, scan_id="scan-1", list_key="day"), event)
+        partition.submit(commands.CheckIn(order.seat, holder=1, scan_id="scan-1", list_key="day"), event)
     if R.NOT_ON_LIST in reasons:
         other = replace(spec, check_in_lists=(replace(day, categories=("other",)),))
         partition.submit(commands.ChangeEvent(other, if_version=3), event)
     if R.LIST_NOT_OPEN in reasons:
         partition.advance_time(60)
     holder, undo = 7 if R.TICKET_REPLACED in reasons else 1, R.NOT_CHECKED_IN in reasons
-    return subject.send(lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
+    return order.send(lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
 
 
 def use_pass(reasons: Reasons) -> Judgement:
-    subject = TargetRegistration(reasons, card=R.CARD_USED_UP not in reasons)
-    subject.by_registrant = False
-    return subject.send(lambda registration, _: commands.UsePass(registration, "vis_1", "evt_1", starts_ms=0))
+    order = TargetRegistration(reasons, card=R.CARD_USED_UP not in reasons)
+    order.by_registrant = False
+    return order.send(lambda registration, _: commands.UsePass(registration, "vis_1", "evt_1", starts_ms=0))
 
 
 def delete_event(reasons: Reasons) -> Judgement:

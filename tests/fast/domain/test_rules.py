@@ -4,9 +4,9 @@ A `strict` waitlist makes newcomers queue behind a party that does not fit. A `s
 seats that no waiting party can use.
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). One
-decision promotes at most 64 orders from the waitlist, and sets `more` if others are due. The first argument
-of `event_spec` is the capacity. A created and opened event has version 2, hence `if_version=2`. A holder
-version counts a ticket's owners, and invalidates the links of earlier ones.
+decision promotes at most 64 orders from the waitlist, and sets `needs_continuation` if others are due. A
+created and opened event has version 2, hence `if_version=2`. A holder version counts a ticket's owners, and
+invalidates the links of earlier ones.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def test_a_command_that_names_no_event_is_refused(partition: Partition, body: co
 
 
 def test_other_organizers_command_is_refused_and_triggers_no_due_promotions(partition: Partition):
-    event = partition.create(event_spec(1, waitlist=Waitlist(200)))
+    event = partition.create(event_spec(capacity=1, waitlist=Waitlist(size=200)))
     for _ in range(100):
         partition.register(event)
     partition.submit(
@@ -109,7 +109,7 @@ def test_registrant_needs_a_holder_version_but_organizer_does_not(partition: Par
 
 
 def test_removing_the_waitlist_does_not_let_newcomers_overtake(partition: Partition):
-    event = partition.create(event_spec(1, waitlist=Waitlist(300)))
+    event = partition.create(event_spec(capacity=1, waitlist=Waitlist(size=300)))
     for _ in range(200):
         partition.register(event)
     spec = replace(with_capacity(partition.event(event).spec, main=500), waitlist=None)
@@ -125,7 +125,7 @@ def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
 ):
     for module in (limits, legacy_limits):
         monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", 1)
-    event = partition.create(event_spec(1, waitlist=Waitlist(9)))
+    event = partition.create(event_spec(capacity=1, waitlist=Waitlist(size=9)))
     first = partition.registered(event)
     for _ in range(4):
         partition.register(event)
@@ -189,7 +189,7 @@ def test_transfer_fact_includes_the_previous_registration(partition: Partition, 
 
 
 def test_hold_extension_is_capped_at_the_maximum_duration(partition: Partition):
-    event = partition.create(event_spec(holds=Holds(60)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=60)))
     registration = partition.registered(event)
     partition.submit(commands.ExtendHold(registration, 10**15), event)
     deadline_ms = partition.registration(registration).hold_deadline_ms
@@ -197,7 +197,7 @@ def test_hold_extension_is_capped_at_the_maximum_duration(partition: Partition):
 
 
 def test_extension_never_shortens_a_hold_and_voids_the_earlier_expiry(partition: Partition):
-    event = partition.create(event_spec(holds=Holds(60)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=60)))
     registration = partition.registered(event)
     deadline_ms = partition.registration(registration).hold_deadline_ms
     partition.submit(commands.ExtendHold(registration, ttl_s=10), event)
@@ -211,7 +211,7 @@ def test_extension_never_shortens_a_hold_and_voids_the_earlier_expiry(partition:
 
 
 def test_hold_can_expire_exactly_from_its_deadline(partition: Partition):
-    event = partition.create(event_spec(holds=Holds(60)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=60)))
     registration = partition.registered(event)
     partition.now_ms += 59_999
     early = partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
@@ -230,7 +230,7 @@ def test_cancelling_frees_the_use_of_an_access_code(partition: Partition):
 
 
 def test_party_larger_than_the_capacity_is_refused_instead_of_waitlisted(partition: Partition):
-    event = partition.create(event_spec(1, waitlist=Waitlist(5)))
+    event = partition.create(event_spec(capacity=1, waitlist=Waitlist(size=5)))
     assert partition.register(event, "std", "std").decision.refusal is Refusal.FULL
 
 
@@ -248,7 +248,7 @@ def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition)
 
 def test_newcomer_overtakes_a_party_that_does_not_fit_only_in_skip_mode(partition: Partition):
     for mode, refusal in ((WaitlistMode.SKIP, None), (WaitlistMode.STRICT, Refusal.WAITLIST_FULL)):
-        event = partition.create(event_spec(3, slug=mode, waitlist=Waitlist(size=1, mode=mode)))
+        event = partition.create(event_spec(capacity=3, slug=mode, waitlist=Waitlist(size=1, mode=mode)))
         partition.registered(event, "std", "std")
         partition.registered(event, "std", "std")
         assert partition.statuses(event) == ["confirmed", "waitlisted"]
@@ -257,7 +257,7 @@ def test_newcomer_overtakes_a_party_that_does_not_fit_only_in_skip_mode(partitio
 
 def strict_event_with_an_idle_seat(partition: Partition) -> str:
     """Create an event with one free seat, and a waitlist of a party of two followed by one person."""
-    event = partition.create(event_spec(3, waitlist=Waitlist(5)))
+    event = partition.create(event_spec(capacity=3, waitlist=Waitlist(size=5)))
     partition.registered(event, "std", "std", person="ann")
     partition.registered(event, "std", "std", person="bob")
     assert kinds(partition.register(event, person="cyd")) == [FactKind.REGISTRATION_WAITLISTED]
@@ -295,17 +295,17 @@ def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Part
 def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
     pools = (PoolSpec("main", capacity=1), PoolSpec("side", capacity=5))
     spec = event_spec(pools=pools, categories=(make_ticket_type("std"), make_ticket_type("on_side", "side")))
-    event = partition.create(replace(spec, waitlist=Waitlist(5)))
+    event = partition.create(replace(spec, waitlist=Waitlist(size=5)))
     partition.registered(event, "std")
     assert kinds(partition.register(event, "std")) == [FactKind.REGISTRATION_WAITLISTED]
     assert kinds(partition.register(event, "on_side")) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
-    both = (make_ticket_type("std", price_minor=100), make_ticket_type("vip", price_minor=900))
-    event = partition.create(event_spec(categories=both))
+    ticket_types = (make_ticket_type("std", price_minor=100), make_ticket_type("vip", price_minor=900))
+    event = partition.create(event_spec(categories=ticket_types))
     registration = partition.registered(event)
-    raised = (replace(both[0], price_minor=500), replace(both[1], price_minor=1_000))
+    raised = (replace(ticket_types[0], price_minor=500), replace(ticket_types[1], price_minor=1_000))
     partition.submit(
         commands.ChangeEvent(replace(partition.event(event).spec, categories=raised), if_version=2), event
     )
@@ -316,18 +316,23 @@ def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
 
 
 def test_lowering_capacity_keeps_existing_registrations(partition: Partition):
-    """The pool's ceiling falls with each cancellation until it reaches the new capacity."""
-    event = partition.create(event_spec(3))
+    """The pool's ceiling (the most seats that may be taken) falls until it reaches the new capacity."""
+    event = partition.create(event_spec(capacity=3))
     holders = [partition.registered(event) for _ in range(3)]
     partition.submit(
         commands.ChangeEvent(with_capacity(partition.event(event).spec, main=1), if_version=2), event
     )
     pool = partition.state_of(event).pools["main"]
-    seen = []
+    pool_states = []
     for holder in holders:
-        seen.append((pool.taken, pool.ceiling, pool.free))
+        pool_states.append((pool.taken, pool.ceiling, pool.free))
         partition.submit(commands.Cancel(holder), event)
-    assert [*seen, (pool.taken, pool.ceiling, pool.free)] == [(3, 3, 0), (2, 2, 0), (1, 1, 0), (0, 1, 1)]
+    assert [*pool_states, (pool.taken, pool.ceiling, pool.free)] == [
+        (3, 3, 0),
+        (2, 2, 0),
+        (1, 1, 0),
+        (0, 1, 1),
+    ]
 
 
 def test_unknown_rules_version_raises_instead_of_deciding(partition: Partition):
@@ -373,7 +378,7 @@ def test_repeated_command_is_a_duplicate_or_a_reused_key_depending_on_its_body(p
     assert (again.outcome, again.original, again.subject) == (Outcome.DUPLICATE, first.offset, first.subject)
     assert (other.outcome, other.original) == (Outcome.KEY_REUSED, first.offset)
     assert again.facts == other.facts == 0
-    assert again.key_id is None, "the first decision keeps the key; this one must not offer it as unused"
+    assert again.key_id is None, "a duplicate must not report the original's encryption key as unused"
 
 
 def test_slug_is_unique_per_organizer(partition: Partition):

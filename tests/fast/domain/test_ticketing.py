@@ -2,8 +2,8 @@
 
 `conference()` has ten seats by default, for the tickets `std` (€300) and `student` (€100). Its add-ons have
 one place each: the alternative workshops `rust` and `cook` (€50), and a dinner (€40). `with_workshop` orders
-`std` with `rust`, and `addons=` takes (ticket index, add-on) pairs. `category(key, *pools)` builds a ticket
-type that needs a seat in each capacity pool.
+`std` with `rust`, and `addons=` takes (ticket index, add-on) pairs. `make_ticket_type(key, *pools)` builds a
+ticket type that needs a seat in each capacity pool.
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
 Amounts (`_minor`) are in cents. A rules version is a numbered revision of the business rules; old versions
@@ -103,7 +103,7 @@ def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
 def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
     """If the conference fills up meanwhile, the party waits for that too, at its original place."""
     both = make_ticket_type("both", "main", "rust")
-    event = partition.create(conference(3, categories=(make_ticket_type("std"), both)))
+    event = partition.create(conference(seats=3, categories=(make_ticket_type("std"), both)))
     first = partition.registered(event, "both")
     waiting = partition.registered(event, "both")
     other = partition.registered(event, "std")
@@ -122,7 +122,7 @@ def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
 def test_small_party_overtakes_a_larger_one_only_in_skip_mode(
     partition: Partition, mode: WaitlistMode, status: str
 ):
-    event = partition.create(event_spec(3, waitlist=Waitlist(size=5, mode=mode)))
+    event = partition.create(event_spec(capacity=3, waitlist=Waitlist(size=5, mode=mode)))
     for party in (("std", "std"), ("std", "std"), ("std",)):
         partition.register(event, *party)
     assert partition.statuses(event) == ["confirmed", "waitlisted", status]
@@ -130,7 +130,7 @@ def test_small_party_overtakes_a_larger_one_only_in_skip_mode(
 
 def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
     """One decision promotes at most 64 people, so the remaining promotions are still pending."""
-    event = partition.create(event_spec(1, waitlist=Waitlist(200)))
+    event = partition.create(event_spec(capacity=1, waitlist=Waitlist(200)))
     for _ in range(131):
         partition.register(event)
     assert partition.submit(
@@ -146,14 +146,14 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
 def test_full_workshop_blocks_the_conference_only_under_old_rules():
     """Logs decided before rules version 4 must replay unchanged."""
     spec = conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
-    before, after = under_rules(3), under_rules(VERSION_4)
-    for partition in (before, after):
+    rules_3, rules_4 = under_rules(3), under_rules(VERSION_4)
+    for partition in (rules_3, rules_4):
         event = partition.create(spec)
         for ticket_type in ("both", "both", "std"):
             partition.register(event, ticket_type)
-    [(old, new)] = zip(before.state.events, after.state.events, strict=True)
-    assert before.statuses(old) == ["confirmed", "waitlisted", "waitlisted"]
-    assert after.statuses(new) == ["confirmed", "waitlisted", "confirmed"]
+    [(old_event, new_event)] = zip(rules_3.state.events, rules_4.state.events, strict=True)
+    assert rules_3.statuses(old_event) == ["confirmed", "waitlisted", "waitlisted"]
+    assert rules_4.statuses(new_event) == ["confirmed", "waitlisted", "confirmed"]
 
 
 def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
@@ -173,7 +173,7 @@ def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
 
 def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
     """Anna has no ticket yet when she asks for the workshop. Ben asks later, and is behind her."""
-    event = partition.create(conference(2))
+    event = partition.create(conference(seats=2))
     first = with_workshop(partition, event)
     partition.registered(event)
     anna = with_workshop(partition, event)
@@ -191,7 +191,7 @@ def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
 def test_an_addon_is_given_only_once_its_ticket_has_a_seat(rules, later_facts):
     """From rules 13, one fact gives both, so that the buyer gets one amount to pay and one invoice."""
     partition = under_rules(rules)
-    event = partition.create(conference(1, places=2))
+    event = partition.create(conference(seats=1, places=2))
     first = partition.registered(event)
     waiting = with_workshop(partition, event)
     assert partition.state_of(event).pools["rust"].taken == 0
@@ -201,7 +201,7 @@ def test_an_addon_is_given_only_once_its_ticket_has_a_seat(rules, later_facts):
 
 
 def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_together(partition: Partition):
-    event = partition.create(conference(2))
+    event = partition.create(conference(seats=2))
     first = with_workshop(partition, event)
     partition.registered(event)
     anna = with_workshop(partition, event)
@@ -262,7 +262,7 @@ def test_without_a_waitlist_a_full_workshop_is_left_out(partition: Partition):
 
 
 def test_each_workshop_has_a_waitlist_of_its_own(partition: Partition):
-    event = partition.create(conference(4, waitlist=Waitlist(1)))
+    event = partition.create(conference(seats=4, waitlist=Waitlist(1)))
     with_workshop(partition, event, "rust")
     with_workshop(partition, event, "cook")
     statuses = [addons(with_workshop(partition, event, key)) for key in ("rust", "cook")]
@@ -533,7 +533,7 @@ def test_transferring_a_registration_leaves_guests_tickets_unchanged(partition: 
 
 
 def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition: Partition):
-    event = partition.create(conference(2, payment=PaymentTerms(transfer=TRANSFER)))
+    event = partition.create(conference(seats=2, payment=PaymentTerms(transfer=TRANSFER)))
     partition.registered(event)
     party = register_two_friends(partition, event)
     judgement = partition.submit(
@@ -548,7 +548,7 @@ def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition:
 
 def test_event_can_forbid_transfers_and_cancellations_by_registrants(partition: Partition):
     """Organizers can still cancel, and anyone may leave the waitlist."""
-    event = partition.create(conference(1, passing_on=False, returning=False))
+    event = partition.create(conference(seats=1, passing_on=False, returning=False))
     registration = partition.registration(partition.registered(event))
     waiting = partition.registration(partition.registered(event))
     for body in (
@@ -563,7 +563,7 @@ def test_event_can_forbid_transfers_and_cancellations_by_registrants(partition: 
 
 
 def test_only_organizers_can_cancel_after_the_return_deadline(partition: Partition):
-    event = partition.create(conference(2, returning_until=48))
+    event = partition.create(conference(seats=2, returning_until=48))
     first, second = (partition.registration(partition.registered(event)) for _ in range(2))
     ends_s = (partition.event(event).spec.starts_ms() - partition.now_ms) // 1000 - 48 * 3600
     partition.advance_time(ends_s - 1)
@@ -739,7 +739,7 @@ def test_late_payment_reinstates_ticket_and_addon_if_still_available(
 
 
 def test_late_payment_for_a_resold_seat_is_refundable(partition: Partition):
-    event = partition.create(conference(1, payment=PaymentTerms(transfer=TRANSFER)))
+    event = partition.create(conference(seats=1, payment=PaymentTerms(transfer=TRANSFER)))
     held = registration_after(partition.register(event, "std"))
     partition.registered(event)
     partition.advance_time(14 * DAY_S)
@@ -777,8 +777,8 @@ def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_hol
 ):
     held = registration_after(partition.register(bank_transfer_event, "student"))
     registration = registration_after(record_payment(partition, held, 10_000))
-    up = commands.Move(registration.id, registration.seats[0].number, "std")
-    assert submit_as_buyer(partition, registration, up).decision.refusal is Refusal.PAYMENT_REFUSED
-    assert registration_after(partition.submit(up, bank_transfer_event)).total_minor() == 30_000
-    down = commands.Move(registration.id, registration.seats[0].number, "student")
-    assert registration_after(submit_as_buyer(partition, registration, down)).total_minor() == 10_000
+    upgrade = commands.Move(registration.id, registration.seats[0].number, "std")
+    assert submit_as_buyer(partition, registration, upgrade).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert registration_after(partition.submit(upgrade, bank_transfer_event)).total_minor() == 30_000
+    downgrade = commands.Move(registration.id, registration.seats[0].number, "student")
+    assert registration_after(submit_as_buyer(partition, registration, downgrade)).total_minor() == 10_000

@@ -2,7 +2,7 @@
 
 Holds created under the wrong time keep their intended length.
 
-A hold is a seat reservation with a deadline; `Holds(600)` makes it last 600 seconds. Commands go to an
+A hold is a seat reservation with a deadline. Commands go to an
 in-memory `Partition`, which returns a decision and its facts (recorded state changes). Its clock starts at
 `NOW_MS`, and tests advance it to simulate the wrong time.
 """
@@ -80,7 +80,7 @@ def test_small_difference_does_not_set_log_time_back():
     assert corrected_time(NOW_MS, *[NOW_MS - back_ms] * 3) == NOW_MS
     assert corrected_time(NOW_MS, *[NOW_MS - back_ms - 1] * 3) == NOW_MS - back_ms - 1
     assert corrected_time(NOW_MS, *[NOW_MS + 1] * 3) == NOW_MS + 1
-    assert corrected_time(NOW_MS, 0, None, 0) == NOW_MS
+    assert corrected_time(NOW_MS, append_ms=0, stamp_ms=None, ledger_ms=0) == NOW_MS
 
 
 def test_older_rules_refuse_a_time_correction_as_unknown():
@@ -107,7 +107,7 @@ def test_duplicate_correction_does_not_set_log_time_back_again(partition: Partit
 def test_hold_created_under_the_wrong_time_keeps_its_length(partition: Partition):
     """The registrant is sent the corrected deadline, not a notice of an extension."""
     partition.advance_time(DAY_S)
-    event = partition.create(event_spec(holds=Holds(600)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=600)))
     registration = partition.registered(event)
     partition.advance_time(60)
     set_clocks_back(partition, by_s=DAY_S)
@@ -132,18 +132,18 @@ def test_hold_created_under_the_correct_time_is_unchanged(partition: Partition):
 def test_hold_restarts_in_full_if_the_clock_error_is_unknown(partition: Partition):
     """Only the process that corrected the time knows the error. Too long a hold is the safer mistake."""
     partition.advance_time(DAY_S)
-    event = partition.create(event_spec(holds=Holds(600)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=600)))
     registration = partition.registered(event)
     partition.advance_time(60)
     set_clocks_back(partition, by_s=DAY_S)
-    assert correct_hold(partition, event, registration, 0)
+    assert correct_hold(partition, event, registration, ahead_s=0)
     assert partition.registration(registration).hold_deadline_ms == NOW_MS + 60_000 + 600_000
 
 
 def test_hold_shortened_by_the_event_end_regains_its_length(partition: Partition):
     """By the wrong clock the event was nearly over, by the right one it is not."""
     partition.advance_time(-partition.now_ms / 1000 + event_spec().ends_ms() / 1000 - 60)
-    event = partition.create(event_spec(holds=Holds(600)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=600)))
     registration = partition.registered(event)
     assert partition.registration(registration).hold_deadline_ms == event_spec().ends_ms()
     set_clocks_back(partition, by_s=DAY_S)
@@ -152,26 +152,26 @@ def test_hold_shortened_by_the_event_end_regains_its_length(partition: Partition
 
 
 def test_correction_does_not_undo_expiries_or_the_end_of_an_event(partition: Partition):
-    event = partition.create(event_spec(holds=Holds(60)))
+    event = partition.create(event_spec(holds=Holds(ttl_s=60)))
     registration = partition.registered(event)
-    over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
-    partition.advance_time(over_s)
+    until_end_s = (event_spec().ends_ms() - partition.now_ms) / 1000
+    partition.advance_time(until_end_s)
     partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
     partition.submit(commands.EndEvent(), event, actor=Actor.SYSTEM)
-    set_clocks_back(partition, by_s=over_s)
+    set_clocks_back(partition, by_s=until_end_s)
     assert partition.statuses(event) == ["expired"]
     assert partition.event(event).status is EventStatus.ENDED
 
 
 def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partition):
-    event = partition.create(event_spec(1, waitlist=Waitlist(5)))
+    event = partition.create(event_spec(capacity=1, waitlist=Waitlist(size=5)))
     first, second = partition.registered(event), partition.registered(event)
-    over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
-    partition.advance_time(over_s)
+    until_end_s = (event_spec().ends_ms() - partition.now_ms) / 1000
+    partition.advance_time(until_end_s)
     partition.submit(commands.Cancel(first), event)
     # `settled` means that no waitlist promotion is pending.
     assert partition.state_of(event).settled
-    set_clocks_back(partition, by_s=over_s)
+    set_clocks_back(partition, by_s=until_end_s)
     assert kinds(partition.submit(commands.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(second).status is RegistrationStatus.CONFIRMED
 

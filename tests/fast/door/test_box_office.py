@@ -124,7 +124,8 @@ async def test_box_office_cannot_print_undo_or_refund_an_online_order():
     async with two_tills(payment={"at_door": True}) as (platform, till, _):
         order = (await platform.register(till.event)).json()["registration"]
         sale = await till.read(f"door-sales/{order['id']}")
-        assert (sale["codes"], await till.undo(sale)) == ([], "payment_refused")
+        assert sale["codes"] == []
+        assert await till.undo(sale) == "payment_refused"
         await platform.organizer.post(
             f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 2500}
         )
@@ -183,7 +184,7 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
 
 async def test_a_return_under_rules_12_refunds_the_whole_price():
     """Rules 12 refund the discounted price (2500 less 25%), although the group drops below four tickets."""
-    async with two_tills(12, quantity_discounts=[GROUP_DISCOUNT]) as (_, till, _):
+    async with two_tills(rules=12, quantity_discounts=[GROUP_DISCOUNT]) as (_, till, _):
         code = (await till.sell(4))["codes"][0]
         for dry_run in True, False:
             assert (await till.post("door-refunds", ticket=code, dry_run=dry_run))["cash_minor"] == 1875
@@ -261,4 +262,5 @@ async def test_sale_is_refused_from_rules_13_if_its_addon_slot_is_full(rules, is
     async with two_tills(rules, pools=pools, categories=categories, programme=programme) as (_, till, _):
         seats = [{"category": "std", "addons": [{"category": "meal", "slot": "meal/1"}]}]
         first, second = [await till.post("door-sales", seats=seats, paid_by="at_door") for _ in range(2)]
-        assert (first["paid_minor"], second == "full") == (2500, is_refused)
+        assert first["paid_minor"] == 2500
+        assert (second == "full") == is_refused

@@ -1,6 +1,6 @@
 """Unit tests of the authenticated encryption of personal data, and of keyed hashes.
 
-A payload's ciphertext (`sealed`) is bound to its event, command, key id and form version (3 in these tests).
+A payload's ciphertext (`sealed`) is bound to its event, command, key id and form version .
 Personal data is erased by destroying its key, which the tests represent as a key of None.
 """
 
@@ -40,13 +40,16 @@ ADA = Person(
 
 
 def test_payload_round_trips_and_hides_its_plaintext():
-    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, form_version=3)
     assert decrypt_payload(payload, EVENT, KEY) == ADA
     assert b"Ada" not in payload.sealed
 
 
 def test_decrypting_with_a_destroyed_key_returns_none():
-    assert decrypt_payload(encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3), EVENT, None) is None
+    assert (
+        decrypt_payload(encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, form_version=3), EVENT, None)
+        is None
+    )
 
 
 @pytest.mark.parametrize(
@@ -61,13 +64,13 @@ def test_decrypting_with_a_destroyed_key_returns_none():
     ],
 )
 def test_payload_with_altered_metadata_or_ciphertext_is_rejected(change):
-    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, form_version=3)
     with pytest.raises(DecryptionError):
         decrypt_payload(replace(payload, **change), EVENT, KEY)
 
 
 def test_payload_is_rejected_for_another_event_or_key():
-    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, form_version=3)
     with pytest.raises(DecryptionError):
         decrypt_payload(payload, "evt_" + "9" * 32, KEY)
     with pytest.raises(DecryptionError):
@@ -76,7 +79,7 @@ def test_payload_is_rejected_for_another_event_or_key():
 
 @given(st.integers(0, 200), st.integers(0, 7))
 def test_any_flipped_bit_is_detected(position, bit):
-    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, form_version=3)
     ciphertext = bytearray(payload.sealed)
     ciphertext[position % len(ciphertext)] ^= 1 << bit
     with pytest.raises(DecryptionError):

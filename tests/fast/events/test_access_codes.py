@@ -24,7 +24,9 @@ async def codes_of(client: Any, event: str) -> list[str | None]:
 
 
 async def read_command_log(platform: Any) -> bytes:
-    return b"".join(record.value for record in await platform.log.read(0, 0, 1_000, 0))
+    return b"".join(
+        record.value for record in await platform.log.read(partition=0, offset=0, max_records=1_000, wait_s=0)
+    )
 
 
 async def test_code_is_returned_as_typed_to_the_organizer_but_not_to_the_public():

@@ -45,16 +45,16 @@ async def test_mail_and_pages_say_what_changed():
     """Pages keep an earlier change. Later buyers, and silent corrections, get no announcement."""
     async with inviting_organizer(
         venue="Customs House", starts_at="2031-10-04T19:00", ends_at="2031-10-04T22:00"
-    ) as host:
-        platform, event = host.platform, host.event
+    ) as organizer:
+        platform, event = organizer.platform, organizer.event
         link = (await platform.register(event, person("Ada"))).json()["link"]
         await patch_event(platform, event, **VENUE_CHANGE)
-        ((_, subject, text),) = await announcement_mails(host.mailbox)
+        ((_, subject, text),) = await announcement_mails(organizer.mailbox)
         assert subject.startswith("New place: Fire Station – ")
         assert "Instead of Customs House" in text and "A pipe <burst>." in text and "cancel" not in text
         await patch_event(platform, event, starts_at="2031-10-04T18:00")
         await patch_event(platform, event, venue="Fire Station, Hill Road 8", notify=False)
-        _, (_, subject, text) = await announcement_mails(host.mailbox)
+        _, (_, subject, text) = await announcement_mails(organizer.mailbox)
         assert re.match("New time: .*18:00", subject) and re.search("Instead of .*19:00", text)
         assert "pipe" not in text
         for path in (f"/r/{link}", f"/r/{link}/tickets", f"/e/{event}"):
@@ -76,27 +76,29 @@ async def test_applicants_and_unanswered_invitees_are_notified_without_the_link(
     Ada, the default invitee, has not answered, and Bob awaits approval. Grace has declined and Eve is invited
     after the change, so they get no mail.
     """
-    async with inviting_organizer(venue=JOIN_URL, needs_approval=True) as host:
-        await host.decline(await host.invite(GRACE))
-        await host.invite("Bob <bob@example.org>")
-        link = (await host.platform.register(host.event, person("Bob"))).json()["link"]
-        await patch_event(host.platform, host.event, invited_only=True)
-        await host.invite()
+    async with inviting_organizer(venue=JOIN_URL, needs_approval=True) as organizer:
+        await organizer.decline(await organizer.invite(GRACE))
+        await organizer.invite("Bob <bob@example.org>")
+        link = (await organizer.platform.register(organizer.event, person("Bob"))).json()["link"]
+        await patch_event(organizer.platform, organizer.event, invited_only=True)
+        await organizer.invite()
         await patch_event(
-            host.platform,
-            host.event,
+            organizer.platform,
+            organizer.event,
             venue="Quay",
             join_url=JOIN_URL,
             change_note=f"Ring twice, or {JOIN_URL}?x",
         )
-        await host.invite("eve@example.org")
-        mails = await announcement_mails(host.mailbox)
+        await organizer.invite("eve@example.org")
+        mails = await announcement_mails(organizer.mailbox)
         assert sorted(to for to, *_ in mails) == ["ada@example.org", "bob@example.org"]
-        for text in (*(text for *_, text in mails), await get_page(host.platform, f"/r/{link}")):
+        for text in (*(text for *_, text in mails), await get_page(organizer.platform, f"/r/{link}")):
             assert "New place: Quay" in text and "Ring twice" in text and "secret-room" not in text
-        for path in (f"/e/{host.event}", host.base):
-            assert not re.search("Ring twice|secret-room", await get_page(host.platform, path))
-        invitations = (await host.platform.organizer.get(f"{host.base}/invitations")).json()["items"]
+        for path in (f"/e/{organizer.event}", organizer.base):
+            assert not re.search("Ring twice|secret-room", await get_page(organizer.platform, path))
+        invitations = (await organizer.platform.organizer.get(f"{organizer.base}/invitations")).json()[
+            "items"
+        ]
         assert not any(invitation["reminders"] for invitation in invitations)
 
 

@@ -47,7 +47,7 @@ def evening(date, starts="18:00", ends="20:00", **fields):
     return {"starts_at": f"2031-{date}T{starts}", "ends_at": f"2031-{date}T{ends}", **fields}
 
 
-def set_clock(platform, date):
+def set_clock(date):
     now_ms = round(datetime.fromisoformat(f"2031-{date}T12:00Z").timestamp() * 1000)
     wall_clock.freeze(now_ms)
 
@@ -91,7 +91,7 @@ async def balance(platform, registration):
 
 async def notices_since_cancellation(platform):
     """Return the kinds of mail due to ticket holders, and to buyers, since the first day was cancelled."""
-    facts = [numbered.fact for numbered in await platform.ledger.facts(0, 0, 1_000)]
+    facts = [numbered.fact for numbered in await platform.ledger.facts(partition=0, after_seq=0, limit=1_000)]
     facts = facts[[fact.kind for fact in facts].index("event.day_cancelled") :]
     holder_notices = [addressee.kind for fact in facts for addressee in addressees(fact)]
     return holder_notices, [notice.kind for fact in facts for notice in buyer_notices(fact)]
@@ -221,12 +221,12 @@ async def test_attendance_is_listed_and_exported_by_day():
             return "admitted" if response.is_success else response.json()["refusal"]
 
         assert await scan() == "list_not_open"
-        set_clock(platform, "03-13")
+        set_clock("03-13")
         assert [await scan(), await scan(), await scan(list="day-2")] == [
             "admitted", "already_checked_in", "list_not_open",
         ]  # fmt: skip
         await change_day(platform, event, "day-1", "move", evening("05-08"))
-        set_clock(platform, "03-20")
+        set_clock("03-20")
         assert await scan() == "admitted"
         first = (await platform.organizer.get(f"{path}/attendance", params={"limit": 1})).json()
         assert [(row["name"], [*row["days"]]) for row in first["items"]] == [("Ada", ["day-1", "day-2"])]
@@ -260,11 +260,11 @@ async def test_a_bulk_check_in_counts_for_the_current_day():
         event = await platform.open_event(**COURSE)
         path, check_in = f"/v1/events/{event}", {"action": "check_in", "at_once": True}
         await platform.register(event)
-        set_clock(platform, "03-13")
+        set_clock("03-13")
         await platform.organizer.post(f"{path}/actions", json=check_in)
         await wait_for_jobs(platform)
         await change_day(platform, event, "day-1", "cancel", {})
-        set_clock(platform, "03-20")
+        set_clock("03-20")
         await platform.organizer.post(f"{path}/actions", json=check_in)
         await wait_for_jobs(platform)
         (row,) = (await platform.organizer.get(f"{path}/attendance")).json()["items"]
@@ -349,7 +349,7 @@ async def test_page_of_a_started_course_shows_past_and_remaining_days():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE, payment={"transfer": transfer})
-        set_clock(platform, "03-25")
+        set_clock("03-25")
         page = " ".join((await platform.public.get(f"/e/{event}")).text.split())
         assert page.count('class="tile over"') == 2
         assert "Already begun: 6 of 8 dates are left" in page and "for the 6 remaining dates" in page

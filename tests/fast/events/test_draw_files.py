@@ -227,7 +227,8 @@ async def test_concurrent_requests_share_one_build_of_the_list():
             *(platform.public.get(path, headers={"accept-encoding": coding}) for coding in codings)
         )
         again = await platform.public.get(path, headers={"if-none-match": responses[0].headers["etag"]})
-    assert (len(reads), again.status_code) == (1, 304)
+    assert len(reads) == 1
+    assert again.status_code == 304
     assert [response.headers.get("content-encoding", "identity") for response in responses] == codings
     assert {protocol.list_hash(response.content) for response in responses} == {event.draw.list_hash}
     assert responses[0].headers["cache-control"] == "public, max-age=86400, immutable"

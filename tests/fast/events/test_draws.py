@@ -57,7 +57,7 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
             zip(ids, range(1, 9), strict=True)
         )
         # The final fact (domain event) ends the draw. The one before it is the last entrant's result.
-        last_result = (await platform.ledger.facts(0, 0, 100))[-2]
+        last_result = (await platform.ledger.facts(partition=0, after_seq=0, limit=100))[-2]
         assert (
             f'"entry":{{"id":"{ids[-1]}","listed":true,"place":8}}'
             in encode_public_fact(last_result, "").decode()
@@ -65,7 +65,8 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
         draws = DrawAudit(lambda _, signature: signature == progress.signature)
         report = await audit(platform.log, platform.ledger, lambda *_: None, draws.read)
         report.add_draws(draws)
-        assert (report.passed, report.draws) == (True, 1)
+        assert report.passed is True
+        assert report.draws == 1
 
 
 async def test_entry_is_verified_only_with_the_mailed_code():
@@ -92,7 +93,10 @@ async def test_draw_waits_for_an_overdue_beacon_until_the_organizer_gives_up():
         await draw.make_beacon_overdue()
         await until(lambda: platform.beacon.requested)
         assert (await platform.register(await platform.open_event())).status_code == 201
-        before = b"".join(record.value for record in await platform.log.read(0, 0, 1_000, 0))
+        before = b"".join(
+            record.value
+            for record in await platform.log.read(partition=0, offset=0, max_records=1_000, wait_s=0)
+        )
         assert (await draw.stored_event()).draw.revealed_ms is None
         assert (
             await platform.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")

@@ -259,7 +259,7 @@ async def test_access_codes_are_hidden_from_the_public_and_the_log():
         public_view = (await platform.public.get(f"/v1/events/{event}")).json()
         assert public_view["needs_access_code"] is True
         assert "access_codes" not in public_view
-        for record in await platform.log.read(0, 0, 100, 0.0):
+        for record in await platform.log.read(partition=0, offset=0, max_records=100, wait_s=0.0):
             assert b"ummer" not in record.value
         patch = {"access_codes": [{"id": code["id"], "label": "Family"}, {"code": "winter"}]}
         changed = await platform.organizer.patch(f"/v1/events/{event}", json=patch)
@@ -356,7 +356,7 @@ async def test_valid_traceparent_is_propagated_and_an_invalid_one_is_replaced():
         parent = "00-" + "a" * 32 + "-" + "b" * 16 + "-01"
         response = await platform.register(event, traceparent=parent)
         assert response.headers["x-trace-id"] == "a" * 32
-        *_, record = await platform.log.read(0, 0, 100, 0.0)
+        *_, record = await platform.log.read(partition=0, offset=0, max_records=100, wait_s=0.0)
         assert record.trace.startswith("00-" + "a" * 32)
         assert "b" * 16 not in record.trace
         hostile = await platform.register(event, person("Eve"), traceparent="00-" + "0" * 32 + "-x\r\ny")

@@ -118,9 +118,9 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
     async with running_platform() as platform:
         event_pairs = {}
         for seed in range(100 * batch, 100 * batch + (60 if full else 6)):
-            plan, event_pairs[seed] = RescheduleScenario.seeded(seed), []
-            for first, *later in plan.starts, plan.starts[-1:]:
-                body = plan.event(first) | {
+            scenario, event_pairs[seed] = RescheduleScenario.seeded(seed), []
+            for first, *later in scenario.starts, scenario.starts[-1:]:
+                body = scenario.event(first) | {
                     "payment": {"transfer": TRANSFER | {"days": 60}},
                     "transfers_in_time": batch < 2,
                 }
@@ -128,7 +128,7 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
                 event_client = await open_event_client(platform, body)
                 await event_client.call("POST", "/doors")
                 event_pairs[seed].append(
-                    (event_client, await event_client.order(seats=plan.seats, payment="transfer"))
+                    (event_client, await event_client.order(seats=scenario.seats, payment="transfer"))
                 )
                 for start in later:
                     await event_client.call("POST", "/reschedule", starts_at=format_local(start))
@@ -162,17 +162,17 @@ def date_time_pattern(start):
 @pytest.mark.parametrize("seed", range(6))
 async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
     """The page, mail, PDF, calendar file, wallet passes, API and check-in page agree after two moves."""
-    plan = RescheduleScenario.seeded(seed)
+    scenario = RescheduleScenario.seeded(seed)
     wall_clock.move_to(NOW)
-    async with event_with_mail(fast_settings(**wallets), **plan.event(plan.starts[0])) as harness:
+    async with event_with_mail(fast_settings(**wallets), **scenario.event(scenario.starts[0])) as harness:
         platform, event_client = harness.platform, EventClient(harness.platform, harness.event)
-        order = await event_client.order(seats=plan.seats)
+        order = await event_client.order(seats=scenario.seats)
         link = f"/r/{order['link']}"
-        for start in plan.starts[1:]:
+        for start in scenario.starts[1:]:
             await settle()
             event = await event_client.call("POST", "/reschedule", starts_at=format_local(start))
         await settle()
-        old, new = map(plan.ticket_start, plan.starts[1:])
+        old, new = map(scenario.ticket_start, scenario.starts[1:])
         mail = mail_text(list(harness.mailbox.sent.values())[-1])
         page = re.sub("<[^>]+>", " ", (await platform.public.get(f"{link}/tickets")).text)
         for text in mail, page:
@@ -192,7 +192,7 @@ async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
         )
         wall_clock.advance(round(new.timestamp() * 1000) - wall_clock.now_ms())
         scan = (await event_client.scan(order)).raise_for_status().json()
-        if plan.slot_delay is not None:
+        if scenario.slot_delay is not None:
             starts["API"] = (await event_client.call("GET", "/slots"))["items"][1]["start_time"]
             assert scan["slots"] == ["entry/2"]
             row = slot_settings((await platform.ledger.event(event_client.id)).event.spec, "en")["rows"][

@@ -32,8 +32,8 @@ FESTIVAL = EVENING | {
 }
 
 
-def set_clock(platform, local):
-    wall_clock.freeze(round(datetime.fromisoformat(f"2031-10-{local}+02:00").timestamp() * 1000))
+def set_clock(day_and_time):
+    wall_clock.freeze(round(datetime.fromisoformat(f"2031-10-{day_and_time}+02:00").timestamp() * 1000))
 
 
 def outcome(response):
@@ -92,7 +92,9 @@ async def test_only_offered_slots_without_overlaps_are_booked():
         slots = (await platform.public.get(f"/v1/events/{event}/slots")).json()["items"]
         assert [slot["free"] for slot in slots] == [2, 3, 3, 0, 0, 1, 1, 1, 1]
         assert len((await platform.public.get(f"/v1/events/{event}/seats")).json()["pools"]) == 1
-        assert b'"slot":"tour/2"' in encode_public_fact((await platform.ledger.facts(0, 0, 99))[-1], "")
+        assert b'"slot":"tour/2"' in encode_public_fact(
+            (await platform.ledger.facts(partition=0, after_seq=0, limit=99))[-1], ""
+        )
         export = await platform.organizer.get(f"/v1/events/{event}/export?format=csv&by=seat")
         assert "tour/2,2031-10-04T17:30" in export.text
 
@@ -102,12 +104,12 @@ async def test_group_swaps_its_slot_atomically_with_one_mail():
         event = await platform.open_event(**MUSEUM)
         ada = await book(platform, event, "Ada", "entry/1", tickets=2)
         await book(platform, event, "Bo", "entry/2", tickets=2)
-        for slot, expected, kept in ("entry/2", "full", "entry/1"), ("entry/3", "ok", "entry/3"):
+        for slot, expected, resulting_slot in ("entry/2", "full", "entry/1"), ("entry/3", "ok", "entry/3"):
             assert (
                 await post_action(platform, ada, "move", seat=1, category="std", slot=slot, together=[2])
                 == expected
             )
-            assert await slots_of(platform, ada) == [(kept, "active")] * 2
+            assert await slots_of(platform, ada) == [(resulting_slot, "active")] * 2
         assert (await notices_of(platform))[NoticeKind.MOVED] == 1
 
 
@@ -118,7 +120,7 @@ async def test_each_slot_has_its_waitlist_until_it_begins():
         ada, bo, cy = [await book(platform, event, name, "entry/3", "tour/1") for name in ("Ada", "Bo", "Cy")]
         assert await post_action(platform, ada, "move", seat=2, category="tour", slot="tour/2") == "ok"
         assert [(await slots_of(platform, order))[1][1] for order in (bo, cy)] == ["active", "waiting"]
-        set_clock(platform, "04T19:05")
+        set_clock("04T19:05")
         assert (
             await post_action(platform, bo, "move", seat=4, category="tour", slot="tour/3")
             == "slot_not_offered"

@@ -187,7 +187,7 @@ TYPED_ADDRESSES = st.one_of(
 @example("a@\u1e9e\u0307.org")
 def test_canonicalization_is_idempotent_and_never_raises(text):
     canonical = canonical_email(text)
-    assert (mailable_email(text) is None) <= (canonical is None)
+    assert mailable_email(text) is not None or canonical is None
     if canonical is not None:
         assert canonical_email(canonical) == canonical
         assert canonical_email(cleaned_email(text)) == canonical

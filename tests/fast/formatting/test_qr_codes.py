@@ -38,7 +38,7 @@ from veltrix.formatting.qr_codes import (
     ticket_qr_code,
 )
 
-TICKET_CODE = Signer(b"s" * 32).ticket("evt_" + "1" * 32, 4_000_000_000, 9)
+TICKET_CODE = Signer(b"s" * 32).ticket("evt_" + "1" * 32, seat=4_000_000_000, holder=9)
 EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
 BASE_URLS = (
     "https://tickets.example.org",
@@ -56,7 +56,7 @@ BASE_URLS = (
     secret=st.binary(min_size=32, max_size=32),
 )
 def test_ticket_code_matches_segno_at_every_size(host, seat, secret):
-    ticket = Signer(secret).ticket(EVENT, seat, 1)
+    ticket = Signer(secret).ticket(EVENT, seat, holder=1)
     text = ticket_url(host, EVENT, ticket)
     code = segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
     assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
@@ -67,7 +67,10 @@ def test_ticket_fast_path_matches_the_general_encoder_at_every_alignment(start):
     rng, signer = random.Random(77), Signer(b"s" * 32)
     for length in range(40):
         host, event = start + "x" * length, f"evt_{rng.getrandbits(128):032x}"
-        for ticket in ("small letters", *(signer.ticket(event, rng.getrandbits(32), 1) for _ in range(5))):
+        for ticket in (
+            "small letters",
+            *(signer.ticket(event, rng.getrandbits(32), holder=1) for _ in range(5)),
+        ):
             assert ticket_qr_code(host, event, ticket) == qr_code(ticket_url(host, event, ticket))
 
 
@@ -97,7 +100,7 @@ def test_png_has_segnos_modules_and_a_quiet_zone(length):
 
 
 def test_ticket_png_is_under_700_bytes_in_base64():
-    ticket = Signer(b"s" * 32).ticket(EVENT, 4_000_000_000, 9)
+    ticket = Signer(b"s" * 32).ticket(EVENT, seat=4_000_000_000, holder=9)
     assert len(base64.b64encode(ticket_qr_code(BASE_URLS[0], EVENT, ticket).png())) < 700
 
 

@@ -25,18 +25,18 @@ from veltrix.domain.orders.registration import Arranged, Arrangement
 
 async def import_one_person(transport, kind, query):
     """Set up an event or series, import one person and return the scenario's `Player`."""
-    player = Player(transport, Setup(kind, "100 % refund", 120, 14), 1)
-    await player.set_up()
+    driver = Player(transport, Setup(kind, "100 % refund", starts_in_days=120, transfer_days=14), seed=1)
+    await driver.set_up()
     row = {
-        "contact": player.world.add_person("Ada").contact,
+        "contact": driver.world.add_person("Ada").contact,
         "seats": [{"category": "std"}],
         "payment": "transfer",
     }
-    await player.require(
-        "POST", f"/v1/events/{player.events[0].id}/imports?{query}", json.dumps(row).encode()
+    await driver.require(
+        "POST", f"/v1/events/{driver.events[0].id}/imports?{query}", json.dumps(row).encode()
     )
-    await player.observe()
-    return player
+    await driver.observe()
+    return driver
 
 
 @pytest.mark.parametrize(
@@ -51,11 +51,11 @@ def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
     """The 24 simulated days pass the payment deadline, so an order without an arrangement expires."""
 
     async def scenario(transport):
-        player = await import_one_person(transport, "event", f"mail=false{query}")
+        driver = await import_one_person(transport, "event", f"mail=false{query}")
         for _ in range(8):
             transport.skip(timedelta(days=3))
-            await player.observe()
-        return [entry.data["status"] for entry in player.snapshot.registrations], player.sightings
+            await driver.observe()
+        return [order.data["status"] for order in driver.snapshot.registrations], driver.sightings
 
     assert run_in_process(1, scenario) == ([status], [])
 
@@ -64,12 +64,12 @@ def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
 def test_arrangement_is_kept_when_rebooking(arrangement, due_minor):
 
     async def scenario(transport):
-        player = await import_one_person(transport, "series", f"arrangement={arrangement}")
-        (old,) = player.snapshot.registrations
-        await player.require(
-            "POST", f"/v1/registrations/{old.id}/other-dates", {"event": player.events[1].id}
+        driver = await import_one_person(transport, "series", f"arrangement={arrangement}")
+        (old,) = driver.snapshot.registrations
+        await driver.require(
+            "POST", f"/v1/registrations/{old.id}/other-dates", {"event": driver.events[1].id}
         )
-        (new,) = (entry for entry in (await player.observe()).registrations if entry.active)
+        (new,) = (order for order in (await driver.observe()).registrations if order.active)
         return new.event.label, new.data["status"], new.seats[0].get("arrangement"), new.amount("due")
 
     assert run_in_process(1, scenario) == ("date 2", "confirmed", arrangement, due_minor)
@@ -79,9 +79,9 @@ def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
     """The invoice would state a price of zero."""
 
     async def scenario(transport):
-        player = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
-        (entry,) = player.snapshot.registrations
-        return (await player.act(None, f"/v1/registrations/{entry.id}/invoices", {})).problem
+        driver = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
+        (order,) = driver.snapshot.registrations
+        return (await driver.act(None, f"/v1/registrations/{order.id}/invoices", {})).problem
 
     assert run_in_process(1, scenario) == "payment_refused"
 
@@ -91,13 +91,13 @@ def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind)
     """The sentence must appear both in a mail (True) and on a page (False)."""
 
     async def scenario(transport):
-        player = await import_one_person(transport, kind, "arrangement=paid_elsewhere")
-        player.sightings.clear()
-        await player.require("POST", f"/v1/events/{player.events[0].id}/cancel", {})
-        await player.observe()
-        (person,) = player.world.people
-        await player.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
-        texts = [(bool(sighting.address), " ".join(sighting.text.split())) for sighting in player.sightings]
+        driver = await import_one_person(transport, kind, "arrangement=paid_elsewhere")
+        driver.sightings.clear()
+        await driver.require("POST", f"/v1/events/{driver.events[0].id}/cancel", {})
+        await driver.observe()
+        (person,) = driver.world.people
+        await driver.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
+        texts = [(bool(sighting.address), " ".join(sighting.text.split())) for sighting in driver.sightings]
         return {is_mail for is_mail, text in texts if "the organizer refunds them directly" in text}
 
     assert run_in_process(1, scenario) == {True, False}
@@ -106,13 +106,13 @@ def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind)
 def test_the_mail_about_a_cancelled_order_says_who_refunds():
 
     async def scenario(transport):
-        player = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
-        player.sightings.clear()
-        (entry,) = player.snapshot.registrations
-        await player.require("POST", f"/v1/registrations/{entry.id}/cancel", {})
-        await player.observe()
+        driver = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
+        driver.sightings.clear()
+        (order,) = driver.snapshot.registrations
+        await driver.require("POST", f"/v1/registrations/{order.id}/cancel", {})
+        await driver.observe()
         return " ".join(
-            word for sighting in player.sightings if sighting.address for word in sighting.text.split()
+            word for sighting in driver.sightings if sighting.address for word in sighting.text.split()
         )
 
     assert "any refund comes directly from the organizer" in run_in_process(1, scenario)
@@ -123,7 +123,9 @@ def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
     ticket = replace(
         order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, covered_minor=2500)
     )
-    text = mail_text(NoticeKind.CONFIRMED, replace(order, seats=(ticket,)), event(), 1, "{{ seats }}")
+    text = mail_text(
+        NoticeKind.CONFIRMED, replace(order, seats=(ticket,)), event(), at_ms=1, template="{{ seats }}"
+    )
     assert "already paid" in text and "free" not in text
 
 

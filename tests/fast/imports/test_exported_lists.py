@@ -1,7 +1,7 @@
 """API tests that Veltrix's own attendee exports can be re-imported without duplicates or data loss.
 
 An export has one row per order (`by=registration`) or per ticket (`by=seat`), and the "readable" format is a
-translated workbook. `send` imports a file and returns the report's rows and summary line. An import's
+translated workbook. `import_file` returns the report's rows and summary line. An import's
 `arrangement` is its default for payments: paid elsewhere, or to be paid later.
 """
 

@@ -2,7 +2,7 @@
 it.
 
 The `guess` parameter says what columns may be recognized by: nothing, their headings, or also their cells.
-`send` imports a file and returns the report's rows and summary line.
+`import_file` returns the report's rows and summary line.
 """
 
 import io

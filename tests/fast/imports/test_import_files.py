@@ -1,7 +1,7 @@
 """API tests of importing attendee lists as Excel, LibreOffice, Google Sheets, Windows and macOS save them.
 
-`send` imports a file and returns the report's rows and its last line, which is the summary or the error.
-`people` returns the name, ticket type and answers of everybody who is registered.
+`import_file` returns the report's rows and its last line, which is the summary or the error.
+`registered_people` returns the name, ticket type and answers of everybody who is registered.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """API tests of duplicate detection across repeated attendee imports, and of dry runs.
 
-`TWO_ATTENDEES_CSV` is a CSV file with Ada and Byron, and `ROOM` gives the event ample capacity. `send`
-imports a file and returns the report's rows and summary line.
+`TWO_ATTENDEES_CSV` lists Ada and Byron. `import_file` returns the import report's rows and summary line.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ NDJSON = "application/x-ndjson"
 
 
 async def test_reimporting_an_extended_list_registers_only_new_people():
-    """`LIST[18:]` is the list without its header row."""
+    """`TWO_ATTENDEES_CSV[18:]` is the list without its header row."""
     async with running_platform() as platform:
         event = await platform.open_event(**CAPACITY_100)
         await send(platform, event, TWO_ATTENDEES_CSV)

@@ -1,7 +1,7 @@
 """Tests of the API route that imports registrations from CSV or NDJSON and reports on each row.
 
 Each valid row becomes a command, which a background processor accepts or refuses. In the API, `seats` are
-tickets and `categories` are ticket types. `person("A", 2)` is an order for two tickets.
+tickets and `categories` are ticket types.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
             platform,
             event,
             ndjson(
-                person("A", 2),
+                person("A", seats=2),
                 "not json",
                 person("B"),
                 {"contact": {"name": "C", "email": "c"}, "seats": [{"category": "std"}]},
@@ -245,24 +245,24 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
             (await other.post("/v1/events", json=EVENT)).json()["id"],
         )
 
-        async def send(client, event, name):
+        async def start_import(client, event, name):
             """Start an import, and return its task once it is refused or its file is being read."""
-            settled = asyncio.Event()
+            started_or_refused = asyncio.Event()
 
             async def content():
-                settled.set()
+                started_or_refused.set()
                 yield ndjson(person(name)).encode()
 
             path, headers = f"/v1/events/{event}/imports", {"content-type": "application/x-ndjson"}
             request = asyncio.create_task(client.post(path, content=content(), headers=headers))
-            request.add_done_callback(lambda _: settled.set())
-            await settled.wait()
+            request.add_done_callback(lambda _: started_or_refused.set())
+            await started_or_refused.wait()
             return request
 
         await platform.stop_processing()
-        running = [await send(platform.organizer, own_event, name) for name in "AB"]
-        refused = await send(platform.organizer, own_event, "C")
+        running = [await start_import(platform.organizer, own_event, name) for name in "AB"]
+        refused = await start_import(platform.organizer, own_event, "C")
         assert (await refused).status_code == 503
-        running.append(await send(other, other_event, "D"))
+        running.append(await start_import(other, other_event, "D"))
         await platform.start_processing()
         assert [response.status_code for response in await asyncio.gather(*running)] == [200, 200, 200]

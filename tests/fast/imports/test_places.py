@@ -1,7 +1,7 @@
 """API tests that an attendee import keeps reserved seats, time slots and add-ons, or warns where it cannot.
 
 In the API, `seats` are tickets, a `spot` is a seat (section/row/number), and `hall` is the seating plan as
-text. The slot "entry/3" is the third half-hour of the programme item "entry". `send` imports a file and
+text. The slot "entry/3" is the third half-hour of the programme item "entry". `import_file`
 returns the report's rows and summary line.
 """
 
