@@ -30,34 +30,34 @@ async def submit_application(platform, event, name="Ada", **order_fields):
 
 @in_simulated_time
 async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
-    async with inviting_organizer(invited_only=True) as host:
-        invitation, public = await host.invite(companions=1), host.platform.public
-        link = (await host.accept(invitation)).json()["link"]
+    async with inviting_organizer(invited_only=True) as inviter:
+        invitation, public = await inviter.invite(companions=1), inviter.platform.public
+        link = (await inviter.accept(invitation)).json()["link"]
         assert "You can add a companion" in (await public.get(f"/i/{invitation}")).text
         assert "Dinner" in (await public.get(f"/r/{link}/companion")).text
         form = {"category": "std", "key": "0123456789abcdef" * 2}
         for _ in range(2):
             page = await public.post(f"/r/{link}/companion", data=form, follow_redirects=True)
             assert "Your companion was added." in page.text
-        seats = (await public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
-        assert seats[1]["claim_link"] in page.text, "the page asks for the missing name"
+        tickets = (await public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
+        assert tickets[1]["claim_link"] in page.text, "the page asks for the missing name"
         assert "Add a companion" not in page.text
         friend = {"seat": 2, "contact": person("Ben")["contact"]}
         assert (await public.post(f"/v1/registrations/{link}/transfer", json=friend)).is_success
-        assert problem_type(await add_ticket(host.platform, link)) == "party_too_large"
+        assert problem_type(await add_ticket(inviter.platform, link)) == "party_too_large"
 
 
 @in_simulated_time
 async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
     """Two tickets cost 13,000 cents. Together with Eve's, they fill the event."""
-    async with inviting_organizer(**PAID) as host:
-        platform = host.platform
-        link = (await host.accept(await host.invite(companions=3))).json()["link"]
-        stranger = (await platform.register(host.event, person("Eve"))).json()["link"]
-        assert problem_type(await add_ticket(platform, stranger)) == "organizers_only"
+    async with inviting_organizer(**PAID) as inviter:
+        platform = inviter.platform
+        link = (await inviter.accept(await inviter.invite(companions=3))).json()["link"]
+        uninvited_link = (await platform.register(inviter.event, person("Eve"))).json()["link"]
+        assert problem_type(await add_ticket(platform, uninvited_link)) == "organizers_only"
         assert (await add_ticket(platform, link)).json()["registration"]["payment"]["due_minor"] == 13_000
         assert problem_type(await add_ticket(platform, link)) == "full"
-        await platform.organizer.post(f"{host.base}/close")
+        await platform.organizer.post(f"{inviter.base}/close")
         assert problem_type(await add_ticket(platform, link)) == "not_open"
 
 
@@ -72,7 +72,8 @@ async def test_a_declined_application_can_be_approved(taken, status):
         assert "You can still approve" in page
         await member.send({"action": "approve"})
         view = (await platform.organizer.get(path)).json()
-        assert (view["registration"]["status"], "decline_note" in view) == (status, False)
+        assert view["registration"]["status"] == status
+        assert "decline_note" not in view
 
 
 @pytest.mark.parametrize(
@@ -117,28 +118,28 @@ async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists
 @in_simulated_time
 async def test_only_invited_people_read_hidden_details(hides):
     details = {"venue": "Secret Lane", "description": "Secret words"}
-    async with inviting_organizer(invited_only=True, hides_details=hides, **details) as host:
-        link, event, public = await host.invite(), host.event, host.platform.public
-        order = (await host.accept(link)).json()["link"]
-        await host.platform.organizer.patch(host.base, json={"venue": "Secret Road"})
+    async with inviting_organizer(invited_only=True, hides_details=hides, **details) as inviter:
+        link, event, public = await inviter.invite(), inviter.event, inviter.platform.public
+        order_link = (await inviter.accept(link)).json()["link"]
+        await inviter.platform.organizer.patch(inviter.base, json={"venue": "Secret Road"})
         for path in (
             f"/e/{event}",
             f"/e/{event}?step=details",
             f"/e/{event}/calendar.ics",
             f"/embed/{event}",
-            host.base,
+            inviter.base,
         ):
             assert ("Secret" in (await public.get(path)).text) is not hides, path
         assert "Secret" not in (await public.get(f"/tickets/{event}")).text
-        for path in (f"/i/{link}", f"/i/{link}/order", f"/v1/invitations/{link}", f"/r/{order}"):
+        for path in (f"/i/{link}", f"/i/{link}/order", f"/v1/invitations/{link}", f"/r/{order_link}"):
             assert "Secret Road" in (await public.get(path)).text, path
 
 
 async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
     pools = [{"key": "main", "capacity": 3}, {"key": "press", "capacity": 2}]
-    tickets = [FREE | {"pools": ["main"]}, {"key": "vip", "hidden": True, "pools": ["main", "press"]}]
+    ticket_types = [FREE | {"pools": ["main"]}, {"key": "vip", "hidden": True, "pools": ["main", "press"]}]
     async with running_platform() as platform:
-        event = await platform.open_event(pools=pools, categories=tickets)
+        event = await platform.open_event(pools=pools, categories=ticket_types)
         for path in (f"/v1/events/{event}", f"/v1/events/{event}/seats"):
             assert [pool["key"] for pool in (await platform.public.get(path)).json()["pools"]] == ["main"]
             assert len((await platform.organizer.get(path)).json()["pools"]) == 2
@@ -146,13 +147,13 @@ async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
 
 async def test_an_added_companion_is_asked_the_tickets_questions():
     meal = {"key": "meal", "label": "Meal", "scope": "seat", "required": True}
-    async with inviting_organizer(invited_only=True) as host:
-        public = host.platform.public
-        link = (await host.accept(await host.invite(companions=1))).json()["link"]
+    async with inviting_organizer(invited_only=True) as inviter:
+        public = inviter.platform.public
+        link = (await inviter.accept(await inviter.invite(companions=1))).json()["link"]
         change = {"form": {"version": 2, "questions": [meal]}}
         (
-            await host.platform.organizer.patch(
-                f"/v1/events/{host.event}", json=change, headers={"if-match": "*"}
+            await inviter.platform.organizer.patch(
+                f"/v1/events/{inviter.event}", json=change, headers={"if-match": "*"}
             )
         ).raise_for_status()
         form = {"category": "std", "key": "0123456789abcdef" * 2}
@@ -160,5 +161,5 @@ async def test_an_added_companion_is_asked_the_tickets_questions():
         for _ in range(2):
             added = await public.post(f"/r/{link}/companion", data=form | {"asked": 1, "s0.q.meal": "Fish"})
             assert added.status_code == 303
-        seats = (await public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
-        assert [seat["answers"] for seat in seats] == [{}, {"meal": "Fish"}]
+        tickets = (await public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
+        assert [ticket["answers"] for ticket in tickets] == [{}, {"meal": "Fish"}]

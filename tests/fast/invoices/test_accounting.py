@@ -36,16 +36,16 @@ class RandomOrganizer:
         return [
             registration
             for event in self.events
-            for registration in await queries.registrations(Filter(event), -1, 100)
+            for registration in await queries.registrations(Filter(event), after=-1, limit=100)
         ]
 
     async def post(self, registration, action, **body):
         """Request an action on a registration, which may be rejected but must not cause a server error."""
-        path, key = (
+        path, headers = (
             f"/v1/registrations/{registration.id}/{action}",
             {"idempotency-key": new_idempotency_key()},
         )
-        response = await self.platform.organizer.post(path, json=body, headers=key)
+        response = await self.platform.organizer.post(path, json=body, headers=headers)
         assert response.status_code < 500, response.text
 
     async def due_minor(self, registration):
@@ -58,16 +58,19 @@ class RandomOrganizer:
         """Apply a random action to a random registration."""
         random = self.random
         registration = random.choice(await self.registrations())
-        seat, due_minor = random.choice(registration.seats).number, await self.due_minor(registration)
+        ticket_number, due_minor = (
+            random.choice(registration.seats).number,
+            await self.due_minor(registration),
+        )
         colleague = {"name": "Bo", "email": f"bo{number}@example.org"}
         action, body = random.choice(
             [
                 *[("payments", {"amount_minor": due_minor})] * 3,
                 ("payments", {"amount_minor": due_minor // 3}),
                 ("invoices", {"buyer": ADDRESS | {"order": f"PO {number}"}}),
-                *[("transfer", {"contact": colleague, "seat": seat})] * 2,
+                *[("transfer", {"contact": colleague, "seat": ticket_number})] * 2,
                 ("transfer", {"contact": colleague}),
-                ("cancel", {"seat": seat}),
+                ("cancel", {"seat": ticket_number}),
                 ("money-returns", random.choice([{}, {"keep": True}, {"percent": 10}])),
             ]
         )
@@ -92,7 +95,7 @@ class RandomOrganizer:
             invoice
             for registration in registrations
             for invoice in registration.invoices or ()
-            if not invoice.received
+            if not invoice.received  # skip the copy that came with a transferred ticket
         ]
         charged_minor = sum(
             -invoice.total_minor() if invoice.cancels else invoice.total_minor() for invoice in invoices
@@ -112,7 +115,7 @@ async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypa
             for number in range(dates)
         ]
         if dates == 1:
-            await platform.register(events[0], person("Ada", 3) | {"invoice": ADDRESS})
+            await platform.register(events[0], person("Ada", seats=3) | {"invoice": ADDRESS})
         else:
             body = booking(events, payment="at_door", invoice=ADDRESS)
             await book(
@@ -134,12 +137,14 @@ async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypa
         await eventually(adds_up)
         _, _, sums, open_invoices = await sheets_of_month(platform)
         assert open_invoices == []
-        assert [row[-1] for row in sums[4:]] == [0] * 4, "nothing is uninvoiced, unpaid, overpaid or open"
-        first = (await organizer.registrations())[0]
-        await organizer.post(first, "invoices", buyer=ADDRESS | {"order": "last"})
+        differences = [amount for *_, amount in sums[4:]]  # the first four rows are totals
+        assert differences == [0] * 4, "nothing is uninvoiced, unpaid, overpaid or open"
+        first_registration = (await organizer.registrations())[0]
+        await organizer.post(first_registration, "invoices", buyer=ADDRESS | {"order": "last"})
         assert await organizer.difference_minor() == 0
-        order = order_of(first)
+        order = order_of(first_registration)
         current_invoice = open_invoice((await organizer.registrations())[0], order)
-        assert current_invoice in (None, open_invoice(first, order)) or owed_minor(current_invoice) == 0, (
-            "a reissued invoice has nothing due"
-        )
+        assert (
+            current_invoice in (None, open_invoice(first_registration, order))
+            or owed_minor(current_invoice) == 0
+        ), "a reissued invoice has nothing due"

@@ -16,14 +16,14 @@ async def test_payment_rows_show_the_statement_payer_and_payment_reference():
         advance_clock_to(platform, "2031-01-02T12:00")
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
-        await refund_client.import_transfer(ada, IBAN, 25, "Her Mother")
+        await refund_client.import_transfer(ada, IBAN, euros=25, payer="Her Mother")
         await refund_client.refund(ada)
         await platform.organizer.post(
             f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
         )
         _, payments, *_ = await workbook_rows(platform, "2031-01")
         reference = ada["payment"]["reference"]
-        assert [(row[2], *row[5:]) for row in payments] == [
+        assert [(payer, *details) for _, _, payer, _, _, *details in payments] == [
             ("Her Mother", reference, "EUR", 25),
             ("Her Mother", reference, "EUR", -25),
         ]

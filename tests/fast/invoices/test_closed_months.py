@@ -31,6 +31,8 @@ from veltrix.payments.online.books.statements import ProviderStatements
 
 FEBRUARY, MARCH, APRIL = "2031-02", "2031-03", "2031-04"
 WITH_OLD_RULES_TOO = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
+# Columns of the payments sheet. The amount is the last column of every sheet.
+DAY, EVENT_TITLE, PAYER, REFERENCE, AMOUNT = 0, 1, 2, 5, -1
 BOB = {"name": "Bob", "email": "bob@example.org"}
 
 
@@ -48,7 +50,7 @@ EVENT_SETTINGS = {
 
 @dataclass
 class Books:
-    """The rows of each sheet of an exported workbook. The last cell of a row is its amount."""
+    """The rows of each sheet of an exported workbook."""
 
     documents: list
     payments: list
@@ -58,12 +60,12 @@ class Books:
 
     @property
     def sales(self):
-        """The gross sales by VAT rate."""
-        return {row[2]: row[-1] for row in self.taxes if row[0] == "Together" and row[-1]}
+        """The gross sales by VAT rate, with and without an invoice ("Together")."""
+        return {rate: gross for label, _, rate, *_, gross in self.taxes if label == "Together" and gross}
 
     @property
     def amounts(self):
-        return [row[-1] for row in self.payments]
+        return [row[AMOUNT] for row in self.payments]
 
 
 class Treasurer:
@@ -96,7 +98,7 @@ class Treasurer:
         books = Books(*(await workbook_rows(self.platform, month))[:5])
         if books.sums:
             invoices, credited, paid, refunded, uninvoiced, unpaid, overpaid, _, *unrefunded = (
-                round(row[-1] * 100) for row in books.sums
+                round(row[AMOUNT] * 100) for row in books.sums
             )
             assert invoices + credited + uninvoiced == paid + refunded + unpaid - overpaid - sum(unrefunded)
             assert paid + refunded == round(sum(books.amounts) * 100)
@@ -130,7 +132,7 @@ async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules)
         march = await treasurer.books(MARCH)
         assert await treasurer.books(FEBRUARY) == february
         assert (february.sales, march.sales) == ({19: 40}, {19: -40})
-        lines = [(row[2], row[-1]) for row in february.payments + march.payments]
+        lines = [(row[PAYER], row[AMOUNT]) for row in february.payments + march.payments]
         assert lines == [("Ada", 40), ("Bob" if rules == 10 else "Ada", -40)]
 
 
@@ -246,12 +248,12 @@ async def test_a_late_payment_counts_in_the_first_open_month(rules):
         assert (await treasurer.books(FEBRUARY)).amounts == []
         await treasurer.pay(ada, 1000)
         february = await treasurer.close_february()
-        assert (february.amounts, [row[-1] for row in february.open_invoices]) == ([10], [40])
+        assert (february.amounts, [row[AMOUNT] for row in february.open_invoices]) == ([10], [40])
         await treasurer.pay(ada, 3000, day="2031-02-27")
         await treasurer.pay(bob, 4000, day="2031-02-28")
         march = await treasurer.books(MARCH)
         assert await treasurer.books(FEBRUARY) == february
-        assert [row[0] for row in march.payments] == [date(2031, 2, 27), date(2031, 2, 28)]
+        assert [row[DAY] for row in march.payments] == [date(2031, 2, 27), date(2031, 2, 28)]
         assert (march.sales, march.open_invoices) == ({19: 30}, [])
 
 
@@ -273,7 +275,12 @@ async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_tran
         await treasurer.post(dan, "cancel")
         assert await treasurer.books(FEBRUARY) == february
         (reversal,) = (await treasurer.books(MARCH)).payments
-        assert [reversal[column] for column in (1, 2, 5, 7)] == ["Ball", "Cleo", "receipt 7", -40]
+        assert [reversal[column] for column in (EVENT_TITLE, PAYER, REFERENCE, AMOUNT)] == [
+            "Ball",
+            "Cleo",
+            "receipt 7",
+            -40,
+        ]
 
 
 async def test_an_erased_payer_has_no_name_in_a_closed_month():
@@ -287,10 +294,10 @@ async def test_an_erased_payer_has_no_name_in_a_closed_month():
 
         async def is_nameless():
             books = await treasurer.books(FEBRUARY)
-            return books.payments[0][2] != "Ada" and books
+            return books.payments[0][PAYER] != "Ada" and books
 
         books = await eventually(is_nameless)
-        books.payments[0][2] = "Ada"
+        books.payments[0][PAYER] = "Ada"
         assert books == february
 
 
@@ -326,7 +333,7 @@ async def test_an_unpaid_invoice_that_is_cancelled_later_is_no_overpayment():
         await request_invoice(treasurer.platform, ada, ADDRESS)
         await treasurer.close_february()
         await treasurer.post(ada, "cancel")
-        sums = {row[0]: row[-1] for row in (await treasurer.books(MARCH)).sums if row[-1]}
+        sums = {label: amount for label, _, amount in (await treasurer.books(MARCH)).sums if amount}
         assert sums == {"Cancellations": -40, "Earlier invoices cancelled without a refund in this month": 40}
 
 
@@ -351,7 +358,7 @@ async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
         await invoice_in("Pacific/Honolulu", "west")
         assert await treasurer.books(FEBRUARY) == february
         march = await treasurer.books(MARCH)
-        assert [row[:2] for row in march.documents] == [["WEST-0001", date(2031, 2, 28)]]
+        assert [[number, day] for number, day, *_ in march.documents] == [["WEST-0001", date(2031, 2, 28)]]
 
 
 async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
@@ -360,7 +367,7 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
     Its stale data would move a payment into closed March.
     """
     async with treasurer_in_february() as treasurer:
-        ada, base = await treasurer.order(), treasurer.platform.service.base
+        ada, foundation = await treasurer.order(), treasurer.platform.service.base
         advance_clock_to(treasurer.platform, "2031-04-02T12:00")
         reading, resumed = asyncio.Event(), asyncio.Event()
 
@@ -369,14 +376,16 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
             await resumed.wait()
 
         statements = ProviderStatements(
-            base.ports,
-            base.signer,
-            base.event_cache,
-            base.stores.payment_accounts,
-            base.stores.retries,
+            foundation.ports,
+            foundation.signer,
+            foundation.event_cache,
+            foundation.stores.payment_accounts,
+            foundation.stores.retries,
             throttle=None,
         )
-        reader = BooksReader(base.ports, base.signer, base.journal, base.billing.reconciler, statements)
+        reader = BooksReader(
+            foundation.ports, foundation.signer, foundation.journal, foundation.billing.reconciler, statements
+        )
         paused_read = asyncio.create_task(reader.read("acme", FEBRUARY, pause))
         await reading.wait()
         await treasurer.pay(ada, 4000, day="2031-02-20")

@@ -6,6 +6,7 @@ changes: a correction adds a cancellation and a new invoice.
 
 The export ("books") is a ZIP file with a workbook whose sheets are documents, payments, taxes, sums and open
 invoices. The tax sheet lists sales "With" and "Without" an invoice, and "Together".
+`sheets_of_month` returns all sheets except the tax sheet.
 """
 
 import io
@@ -49,6 +50,14 @@ from veltrix.invoices.content import read_requested_invoice
 from veltrix.invoices.layout import render_input_of
 from veltrix.notification.mail.ticket_lines import balance_of
 
+# Indexes of the workbook's sheets and of their columns.
+DOCUMENT_SHEET, TAX_SHEET, SUM_SHEET = 0, 2, 3
+AMOUNT = -1  # in every sheet
+NUMBER, GIFT = 0, 7  # documents
+PAYER, REFERENCE = 2, 5  # payments
+LABEL, VAT_RATE = 0, 2  # taxes; sums have a label too
+BUYER = 4  # open invoices, which also start with the number
+
 
 async def test_company_invoice_is_available_as_pdf_and_xml():
     async with invoicing_platform() as (platform, event):
@@ -60,15 +69,15 @@ async def test_company_invoice_is_available_as_pdf_and_xml():
             True,
         )
         assert invoice["kept_until"] == f"{local_today().year + 8}-12-31"
-        base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
-        pdf = await platform.public.get(f"{base}/pdf")
+        path = f"/v1/registrations/{link}/invoices/{invoice['id']}"
+        pdf = await platform.public.get(f"{path}/pdf")
         assert pdf.headers["content-type"] == "application/pdf"
         pdf_text = text_of_pdf(pdf.content)
         for text in ("PARTY-0001", "Example Engines Ltd", "PO 7781", "€200.00", "€38.00", "€238.00", "Ada"):
             assert text in pdf_text
         assert len(pypdfium2.PdfDocument(pdf.content)) == 1
         assert b"fx:ConformanceLevel" in pdf.content
-        xml = await platform.public.get(f"{base}/xml")
+        xml = await platform.public.get(f"{path}/xml")
         root = ElementTree.fromstring(xml.content)
         assert root.findtext(".//{*}GrandTotalAmount") == "238.00"
         again = await platform.organizer.get(f"/v1/registrations/{registration}/invoices/{invoice['id']}/pdf")
@@ -110,21 +119,22 @@ async def test_donation_receipt_shows_the_deductible_amount_and_no_vat():
     ticket = {"key": "std", "title": "Gala", "price": {"amount_minor": 25000, "currency": "USD"}}
     async with invoicing_platform(details, categories=[ticket | {"worth_minor": 8000}]) as (platform, event):
         registration, link = await register_buyer(platform, event)
-        assert (await request_invoice(platform, link, {}, 409))["type"].endswith("receipt_unpaid")
+        assert (await request_invoice(platform, link, {}, status=409))["type"].endswith("receipt_unpaid")
         assert "as soon as everything is paid" in (await platform.public.get(f"/r/{link}/invoice")).text
         await post_payment(platform, registration, 25000)
         [receipt] = (await request_invoice(platform, link, {}))["items"]
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
-        base = f"/v1/registrations/{link}/invoices/{receipt['id']}"
-        pdf_text = text_of_pdf((await platform.public.get(f"{base}/pdf")).content)
+        path = f"/v1/registrations/{link}/invoices/{receipt['id']}"
+        pdf_text = text_of_pdf((await platform.public.get(f"{path}/pdf")).content)
         paid_on = format_day(local_today(), "en")
         assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(pdf_text.split())
         documents, *_, sums, _ = await sheets_of_month(platform)
-        assert (documents[0][7], sums[-1]) == (170.0, ["Gifts, less cancellations", "USD", 170.0])
+        assert documents[0][GIFT] == 170.0
+        assert sums[-1] == ["Gifts, less cancellations", "USD", 170.0]
         for text in ("Receipt", "EIN 12-3456789", "USD 80.00", "USD 170.00", "Thank you!", details["note"]):
             assert text in pdf_text
         assert "VAT" not in pdf_text
-        assert (await platform.public.get(f"{base}/xml")).status_code == 404
+        assert (await platform.public.get(f"{path}/xml")).status_code == 404
         await platform.organizer.post(
             f"/v1/registrations/{registration}/cancel",
             json={},
@@ -151,7 +161,7 @@ async def test_new_holder_cannot_see_the_buyers_invoice():
             headers={"idempotency-key": new_idempotency_key()},
         )
         assert response.status_code == 200, response.text
-        link = platform.signer.link(registration, 2)
+        link = platform.signer.link(registration, holder=2)
         assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["items"] == []
         assert (await platform.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).status_code == 404
         organizer_response = await platform.organizer.get(f"/v1/registrations/{registration}/invoices")
@@ -207,9 +217,9 @@ async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monke
         path = f"/v1/registrations/{registration}/invoices"
         assert (await platform.organizer.get(f"{path}/1/pdf")).status_code == 200
         _, [payment], *_ = await sheets_of_month(platform)
-        assert payment[2] == "Erased person"
+        assert payment[PAYER] == "Erased person"
         now_ms = SystemClock().now_ms()
-        wall_clock.freeze(now_ms + 9 * 366 * 86_400_000)
+        wall_clock.freeze(now_ms + 9 * 366 * limits.DAY_MS)
         assert await platform.service.features.invoices.keys.work.run_round() == 1
 
         async def is_gone():
@@ -232,14 +242,14 @@ async def test_an_invoice_is_kept_as_long_as_its_corrections():
         await request_invoice(platform, link)
         await request_invoice(platform, link, ADDRESS)
         stored = await platform.service.base.ports.queries.registration(registration)
-        first, cancellation, other = stored.invoices
+        original, cancellation, reissued = stored.invoices
         stored.invoices = (
-            replace(first, date="2030-12-30"),
+            replace(original, date="2030-12-30"),
             replace(cancellation, date="2031-01-02"),
-            replace(other, date="2032-01-02"),
+            replace(reissued, date="2032-01-02"),
         )
-        ends = [stored.kept_until(document, 8) for document in stored.invoices]
-        assert ends == ["2039-12-31", "2039-12-31", "2040-12-31"]
+        retention_ends = [stored.kept_until(document, years=8) for document in stored.invoices]
+        assert retention_ends == ["2039-12-31", "2039-12-31", "2040-12-31"]
 
 
 async def test_invoice_after_the_event_asks_for_a_transfer_instead_of_door_payment(monkeypatch):
@@ -247,14 +257,15 @@ async def test_invoice_after_the_event_asks_for_a_transfer_instead_of_door_payme
         created = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()
         assert "to pay at the door" in (await platform.public.get(f"/r/{created['link']}")).text
         entry = await platform.service.base.event_cache.latest(event)
-        later_ms = entry.event.spec.ends_ms() + 86_400_000
+        later_ms = entry.event.spec.ends_ms() + limits.DAY_MS
         wall_clock.freeze(later_ms)
         assert "to pay at the door" not in (await platform.public.get(f"/r/{created['link']}")).text
         await request_invoice(platform, created["link"])
         registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
         ((invoice, texts),) = await platform.service.features.invoices.read(registration)
-        sheet = str(render_input_of(invoice, texts).data)
-        assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
+        printed_text = str(render_input_of(invoice, texts).data)
+        assert "Please pay €119.00." in printed_text
+        assert "DE02 1203" in printed_text
         assert not balance_of(registration, entry.event, later_ms).at_door
 
 
@@ -279,9 +290,9 @@ async def test_books_list_deleted_invoices_without_their_files():
         for name in ("Ada", "Bo"):
             registration, link = await register_buyer(platform, event, name)
             await request_invoice(platform, link)
-        base = platform.service.base
-        stored = await base.ports.queries.registration(registration)
-        entry = await base.event_cache.latest(event)
+        foundation = platform.service.base
+        stored = await foundation.ports.queries.registration(registration)
+        entry = await foundation.event_cache.latest(event)
         await platform.service.features.invoices.keys.destroy(entry, stored.invoices[0].box.key_id)
 
         file = f"/v1/registrations/{registration}/invoices/2/pdf"
@@ -294,7 +305,7 @@ async def test_books_list_deleted_invoices_without_their_files():
         with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             assert set(archive.namelist()) == {f"{month}.xlsx", "PARTY-0001.pdf", "PARTY-0001.xml"}
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-        assert [row[0] for row in sheets.get_sheet_by_index(0).to_python()[1:]] == [
+        assert [row[NUMBER] for row in sheets.get_sheet_by_index(DOCUMENT_SHEET).to_python()[1:]] == [
             "PARTY-0001",
             "PARTY-0002",
         ]
@@ -319,12 +330,15 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
         documents, payments, taxes, sums = (
             sheets.get_sheet_by_index(index).to_python()[1:] for index in range(4)
         )
-        assert {f"{row[0]}.pdf" for row in documents} | {f"{row[0]}.xml" for row in documents} < names
-        assert [row[-1] for row in sums][2:] == [238.0, -59.0, 0.0, 0.0, 0.0, 0.0]
-        assert sum(row[-1] for row in payments) == 179.0
-        received = [row[-1] for row in payments if row[-1] > 0]
+        assert {f"{row[NUMBER]}.pdf" for row in documents} | {
+            f"{row[NUMBER]}.xml" for row in documents
+        } < names
+        _, _, paid, refunded, *differences = (row[AMOUNT] for row in sums)
+        assert (paid, refunded, differences) == (238.0, -59.0, [0.0] * 4)
+        assert sum(row[AMOUNT] for row in payments) == 179.0
+        received = [row[AMOUNT] for row in payments if row[AMOUNT] > 0]
         assert received == [119.0, 119.0], "refunds do not reduce the payment rows"
-        assert sum(row[-1] for row in documents) == 179.0, "what is invoiced is what was paid and kept"
+        assert sum(row[AMOUNT] for row in documents) == 179.0, "what is invoiced is what was paid and kept"
         assert [row[1:] for row in taxes] == [["EUR", 19.0, 150.42, 28.58, 179.0]] * 2, "net, VAT and gross"
 
 
@@ -338,11 +352,11 @@ async def test_pdf_text_is_not_hyphenated_and_xml_vat_ids_have_no_spaces():
             "vat_id": "gb 980 7806 84",
         }
         await request_invoice(platform, link, buyer)
-        base = f"/v1/registrations/{link}/invoices/1"
-        pdf_text = text_of_pdf((await platform.public.get(f"{base}/pdf")).content)
+        path = f"/v1/registrations/{link}/invoices/1"
+        pdf_text = text_of_pdf((await platform.public.get(f"{path}/pdf")).content)
         for text in (details["email"], buyer["name"], buyer["street"]):
             assert text in pdf_text
-        xml = (await platform.public.get(f"{base}/xml")).text
+        xml = (await platform.public.get(f"{path}/xml")).text
         assert 'schemeID="VA">DE123456788<' in xml
         assert 'schemeID="VA">GB980780684<' in xml
 
@@ -352,39 +366,39 @@ async def test_invoice_renders_with_unsupported_characters_and_long_names():
         _, link = await register_buyer(platform, event)
         buyer = {"name": "王小明 " + "Donaudampfschifffahrtsgesellschaft" * 4, "city": "한국 \ue000"}
         [invoice] = (await request_invoice(platform, link, buyer))["items"]
-        base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
-        pdf = await platform.public.get(f"{base}/pdf")
+        path = f"/v1/registrations/{link}/invoices/{invoice['id']}"
+        pdf = await platform.public.get(f"{path}/pdf")
         assert pdf.status_code == 200
         assert len(pypdfium2.PdfDocument(pdf.content)) == 1
         assert "🎉" not in text_of_pdf(pdf.content), "emoji are omitted even if a font has them"
-        assert "王小明" in (await platform.public.get(f"{base}/xml")).text
+        assert "王小明" in (await platform.public.get(f"{path}/xml")).text
 
 
 async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice():
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event, seats=2)
         await request_invoice(platform, link)
-        seat = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
+        ticket = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
         ][1]
         contact = {"name": "Bo", "email": "bo@example.org"}
         await platform.public.post(
             f"/v1/registrations/{link}/transfer",
-            json={"contact": contact, "seat": seat["number"]},
+            json={"contact": contact, "seat": ticket["number"]},
             headers={"idempotency-key": new_idempotency_key()},
         )
-        received = platform.signer.link(received_id(registration, seat["number"]), 1)
-        listing = (await platform.public.get(f"/v1/registrations/{received}/invoices")).json()
+        holder_link = platform.signer.link(received_id(registration, ticket["number"]), holder=1)
+        listing = (await platform.public.get(f"/v1/registrations/{holder_link}/invoices")).json()
         assert (listing["items"], listing["may_ask"]) == ([], False)
-        assert (await request_invoice(platform, received, status=403))["type"].endswith(
+        assert (await request_invoice(platform, holder_link, status=403))["type"].endswith(
             "organizer_must_change"
         )
-        assert "Create invoice" not in (await platform.public.get(f"/r/{received}")).text
+        assert "Create invoice" not in (await platform.public.get(f"/r/{holder_link}")).text
         assert len((await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
 
 
 async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
-    """Ada transfers two of three tickets, one of which is then cancelled with a refund of €100.
+    """Under rules version 10, Ada transfers two of three tickets. One is cancelled with a €100 refund.
 
     The documents are the invoice, that ticket's cancellation, an invoice for the €19 kept, and the
     cancellation and reissue of the other two tickets.
@@ -394,31 +408,36 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
         await post_payment(platform, registration, 35700)
         await request_invoice(platform, link, ADDRESS)
         transferred_ids = []
-        for seat in (2, 3):
-            body = {"contact": {"name": "Bo", "email": f"bo{seat}@example.org"}, "seat": seat}
+        for ticket_number in (2, 3):
+            body = {
+                "contact": {"name": "Bo", "email": f"bo{ticket_number}@example.org"},
+                "seat": ticket_number,
+            }
             headers = {"idempotency-key": new_idempotency_key()}
             await platform.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
-            transferred_ids.append(received_id(registration, seat))
+            transferred_ids.append(received_id(registration, ticket_number))
         await platform.organizer.post(
             f"/v1/registrations/{transferred_ids[0]}/cancel",
             json={},
             headers={"idempotency-key": new_idempotency_key()},
         )
         await post_payment(platform, transferred_ids[0], -10000)
-        await request_invoice(platform, platform.signer.link(transferred_ids[0], 1), status=403)
+        await request_invoice(platform, platform.signer.link(transferred_ids[0], holder=1), status=403)
         assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()[
             "total_minor"
         ] == 23800
         documents = (await request_invoice(platform, link, ADDRESS | {"order": "PO 2"}))["items"]
         assert [document["total_minor"] for document in documents] == [35700, 11900, 1900, 23800, 23800]
-        base = f"/v1/registrations/{link}/invoices"
+        path = f"/v1/registrations/{link}/invoices"
         assert "cancels the lines below on PARTY-0001" in text_of_pdf(
-            (await platform.public.get(f"{base}/2/pdf")).content
+            (await platform.public.get(f"{path}/2/pdf")).content
         )
-        assert "Paid. Thank you" in text_of_pdf((await platform.public.get(f"{base}/5/pdf")).content)
+        assert "Paid. Thank you" in text_of_pdf((await platform.public.get(f"{path}/5/pdf")).content)
         assert "cancels lines of PARTY-0001" in (await platform.public.get(f"/r/{link}/invoice")).text
         _, _, sums, still_open = await sheets_of_month(platform)
-        assert ([row[-1] for row in sums][4:], still_open) == ([0.0] * 4, [])
+        differences = [row[AMOUNT] for row in sums[4:]]  # the first four rows are totals
+        assert differences == [0.0] * 4
+        assert still_open == []
 
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
@@ -429,10 +448,20 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         registration, _ = await register_buyer(platform, await platform.open_event(**TAXED_EVENT))
         assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
-        base, now_ms = platform.service.base, platform.clock.now_ms
-        adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
-        await base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
-        await base.submitter.gateway.require_rules(0, 9)
+        foundation, now_ms = platform.service.base, platform.clock.now_ms
+        adopt = Envelope(
+            id="cmd_" + "9" * 32,
+            organizer="",
+            event="",
+            body=AdoptRules(9),
+            actor=Actor.SYSTEM,
+            stamp_ms=now_ms(),
+            fingerprint="",
+        )
+        await foundation.submitter.gateway.append_and_wait(
+            adopt, partition=0, wait_s=limits.WAIT_MAX_S, trace=""
+        )
+        await foundation.submitter.gateway.require_rules(partition=0, version=9)
 
         async def is_corrected():
             documents = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
@@ -441,7 +470,9 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
             return [document["total_minor"] for document in documents[-2:]] == [2 * 11900, 11900]
 
         order = order_of(await platform.ledger.registration(registration))
-        await base.billing.charges_changed("acme", [order])  # as the journal does when it converts old facts
+        await foundation.billing.charges_changed(
+            "acme", [order]
+        )  # as the journal does when it converts old facts
         await eventually(is_corrected)
 
 
@@ -475,7 +506,8 @@ async def test_cancelling_an_event_cancels_the_unpaid_part_of_each_invoice():
             return [document["total_minor"] for document in documents] == [11900, 11900, 5000]
 
         await eventually(is_reduced_to_paid_amount)
-        sums = {row[0]: row[-1] for row in (await sheets_of_month(platform))[2]}
+        _, _, sum_rows, _ = await sheets_of_month(platform)
+        sums = {row[LABEL]: row[AMOUNT] for row in sum_rows}
         assert sums["Invoices"] + sums["Cancellations"] == sums["Payments"] == 169.0
         assert not any(value for name, value in sums.items() if "paid" in name.lower())
 
@@ -484,9 +516,9 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
     async with invoicing_platform() as (platform, event):
         _, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
-        free = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
+        free_event = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
         body = person("Ada") | {"invoice": {"name": "Example Engines Ltd"}}
-        assert (await platform.register(free, body)).status_code == 201
+        assert (await platform.register(free_event, body)).status_code == 201
 
         async def invoices_of(name):
             query = {"email": f"{name}@example.org"}
@@ -514,14 +546,14 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
 async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
     """No legal retention period applies without an invoice."""
     async with invoicing_platform() as (platform, _):
-        free = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
-        created = (await platform.register(free, person("Ada") | {"invoice": COMPANY})).json()
+        free_event = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
+        created = (await platform.register(free_event, person("Ada") | {"invoice": COMPANY})).json()
         registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
         assert (
             await read_requested_invoice(platform.service.base.ports.vault, registration)
         ).buyer.name == COMPANY["name"]
         erased = await platform.organizer.post(
-            f"/v1/events/{free}/erasures",
+            f"/v1/events/{free_event}/erasures",
             json={"email": "ada@example.org"},
             headers={"idempotency-key": new_idempotency_key()},
         )
@@ -555,18 +587,19 @@ async def test_order_in_test_mode_offers_no_invoice_and_is_not_in_the_books():
         page = (await platform.public.get(f"/r/{link}/paid", follow_redirects=True)).text
         assert "You’re going" in page
         dialog = await read(platform, f"/r/{link}/invoice")
-        assert ("comes with the confirmation" in dialog, "Create invoice" in dialog) == (False, False)
+        assert "comes with the confirmation" not in dialog
+        assert "Create invoice" not in dialog
         assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"] is False
         assert (await request_invoice(platform, link, status=409))["type"].endswith("practice_invoice")
         _, payments, sums, _ = await sheets_of_month(platform)
         assert (payments, sums) == ([], [])
 
 
-@pytest.mark.parametrize("with_order", [True, False])
-async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(with_order):
+@pytest.mark.parametrize("requested_at_checkout", [True, False])
+async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(requested_at_checkout):
     async with invoicing_platform(payment={"online": {}, "transfer": BANK}) as (platform, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        body = person("Ada") | {"payment": "online"} | ({"invoice": COMPANY} if with_order else {})
+        body = person("Ada") | {"payment": "online"} | ({"invoice": COMPANY} if requested_at_checkout else {})
         created = (await platform.register(event, body)).json()
         registration, link = created["registration"]["id"], created["link"]
         path, payment = (
@@ -577,18 +610,21 @@ async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(with_o
         await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"}, follow_redirects=True)
         (sample,) = (await request_invoice(platform, registration))["items"]
         assert (sample["number"], sample["practice"], sample["electronic"]) == ("PRACTICE-0000", True, False)
-        assert (await request_invoice(platform, registration, {"name": "Other"}, 409))["type"].endswith(
-            "practice_invoice"
-        )
+        assert (await request_invoice(platform, registration, {"name": "Other"}, status=409))[
+            "type"
+        ].endswith("practice_invoice")
         refund = {"payment": payment, "amount_minor": 1900, "accept_less": True}
         assert (await platform.organizer.post(f"{path}/refunds", json=refund)).status_code == 200
         text = text_of_pdf((await platform.organizer.get(f"{path}/invoices/{sample['id']}/pdf")).content)
         assert all(part in text for part in ("Only for practice", COMPANY["name"], "€100.00"))
         assert "PRACTICE-0000 (PDF)" in (await platform.public.get(f"/r/{link}/invoice")).text
         assert (await platform.organizer.get(f"{path}/history")).status_code == 200
-        assert not any((await sheets_of_month(platform))[:3])
-        real = (await platform.register(event, person("Bo") | {"payment": "transfer"})).json()["link"]
-        (invoice,) = (await request_invoice(platform, real))["items"]
+        documents, payments, sums, _ = await sheets_of_month(platform)
+        assert documents == payments == sums == []
+        real_order_link = (await platform.register(event, person("Bo") | {"payment": "transfer"})).json()[
+            "link"
+        ]
+        (invoice,) = (await request_invoice(platform, real_order_link))["items"]
         assert (invoice["id"], invoice["practice"]) == (1, False)
 
 
@@ -614,23 +650,29 @@ async def test_monthly_totals_explain_the_gap_between_invoices_and_payments():
         await request_invoice(platform, registration)
         _, payments, *_ = await sheets_of_month(platform)
         view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        assert payments[-1][5] == view["payment"]["reference"], "as on the invoice and the bank statement"
+        assert payments[-1][REFERENCE] == view["payment"]["reference"], (
+            "as on the invoice and the bank statement"
+        )
         await post_payment(platform, registration, 2000)  # an overpayment
-        cleo, link = await register_buyer(platform, event, "Cleo", 2)
+        cleo, link = await register_buyer(platform, event, "Cleo", seats=2)
         await post_payment(platform, cleo, 23800)
         await request_invoice(platform, cleo)
-        seat = (await platform.organizer.get(f"/v1/registrations/{cleo}")).json()["registration"]["seats"][1]
+        ticket = (await platform.organizer.get(f"/v1/registrations/{cleo}")).json()["registration"]["seats"][
+            1
+        ]
         contact = {"name": "Dan", "email": "dan@example.org"}
         await platform.public.post(
             f"/v1/registrations/{link}/transfer",
-            json={"contact": contact, "seat": seat["number"]},
+            json={"contact": contact, "seat": ticket["number"]},
             headers={"idempotency-key": new_idempotency_key()},
         )
         eve, _ = await register_buyer(platform, event, "Eve")
         await request_invoice(platform, eve)
         [*_, sums, unpaid] = await sheets_of_month(platform)
-        assert [(row[0], row[4], row[-1]) for row in unpaid] == [("PARTY-0003", COMPANY["name"], 119.0)]
-        assert [(row[0], row[-1]) for row in sums] == [
+        assert [(row[NUMBER], row[BUYER], row[AMOUNT]) for row in unpaid] == [
+            ("PARTY-0003", COMPANY["name"], 119.0)
+        ]
+        assert [(row[LABEL], row[AMOUNT]) for row in sums] == [
             ("Invoices", 476.0),
             ("Cancellations", 0.0),
             ("Payments", 496.0),
@@ -649,10 +691,10 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
         "price": {"amount_minor": 10700, "currency": "EUR"},
         "tax_percent": 7,
     }
-    categories = [*TAXED_EVENT["categories"], dinner]
-    async with invoicing_platform(payment={"transfer": BANK}, categories=categories) as (platform, event):
-        seats = [{"category": "std"}, {"category": "dinner"}]
-        registration = (await platform.register(event, person("Ada") | {"seats": seats})).json()[
+    ticket_types = [*TAXED_EVENT["categories"], dinner]
+    async with invoicing_platform(payment={"transfer": BANK}, categories=ticket_types) as (platform, event):
+        tickets = [{"category": "std"}, {"category": "dinner"}]
+        registration = (await platform.register(event, person("Ada") | {"seats": tickets})).json()[
             "registration"
         ]
         await post_payment(platform, registration["id"], 22600)
@@ -660,17 +702,21 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
         month = local_today().strftime("%Y-%m")
 
         async def taxes():
+            """Return the label's first word, the VAT rate, and the net, VAT and gross amounts of each row."""
             with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-            return [(row[0].split()[0], *row[2:]) for row in sheets.get_sheet_by_index(2).to_python()[1:]]
+            return [
+                (row[LABEL].split()[0], *row[VAT_RATE:])
+                for row in sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
+            ]
 
-        with_invoice, taxed = ("With", 19.0, 100.0, 19.0, 119.0), (19.0, 200.0, 38.0, 238.0)
+        with_invoice, total_at_19_percent = ("With", 19.0, 100.0, 19.0, 119.0), (19.0, 200.0, 38.0, 238.0)
         assert await taxes() == [
             with_invoice,
             ("Without", 7.0, 100.0, 7.0, 107.0),
             ("Without", 19.0, 100.0, 19.0, 119.0),
             ("Together", 7.0, 100.0, 7.0, 107.0),
-            ("Together", *taxed),
+            ("Together", *total_at_19_percent),
         ]
         await platform.organizer.post(
             f"/v1/registrations/{registration['id']}/cancel",
@@ -678,10 +724,10 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
             headers={"idempotency-key": new_idempotency_key()},
         )
         await post_payment(platform, registration["id"], -10700)
-        assert [row for row in await taxes() if row[-1]] == [
+        assert [row for row in await taxes() if row[AMOUNT]] == [
             with_invoice,
             ("Without", 19.0, 100.0, 19.0, 119.0),
-            ("Together", *taxed),
+            ("Together", *total_at_19_percent),
         ]
 
 
@@ -694,15 +740,18 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
         await request_invoice(platform, ids[0])
 
         async def gross_sales():
+            """Check that the sums reconcile, and return the gross sales with and without an invoice."""
             month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-            taxes, sums = (sheets.get_sheet_by_index(index).to_python()[1:] for index in (2, 3))
+            taxes, sums = (
+                sheets.get_sheet_by_index(index).to_python()[1:] for index in (TAX_SHEET, SUM_SHEET)
+            )
             invoices, cancelled, received, refunded, uninvoiced, unpaid, overpaid, _ = (
-                row[-1] for row in sums
+                row[AMOUNT] for row in sums
             )
             assert round(invoices + cancelled + uninvoiced - received - refunded - unpaid + overpaid, 2) == 0
-            return [row[-1] for row in taxes[:2]]
+            return [row[AMOUNT] for row in taxes[:2]]
 
         for registration in ids[:2]:
             await post_payment(platform, registration, 21900)
@@ -743,11 +792,14 @@ async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
             return response.json()
 
         async def uninvoiced_sales():
+            """Return the gross sales without an invoice, by VAT rate."""
             month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-            rows = sheets.get_sheet_by_index(2).to_python()[1:]
-            return {row[2]: row[-1] for row in rows if row[0].startswith("Without") and row[-1]}
+            rows = sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
+            return {
+                row[VAT_RATE]: row[AMOUNT] for row in rows if row[LABEL].startswith("Without") and row[AMOUNT]
+            }
 
         order = person("Ada") | {"seats": [{"category": "std", "addons": ["dinner"]}]}
         ada = (await platform.register(event, order)).json()["registration"]
@@ -794,8 +846,8 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
     message = "is missing, and an invoice over €250.00 needs it"
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event, seats=3)
-        for ref in (registration, link):
-            refused = await request_invoice(platform, ref, {"name": "Example Engines Ltd"}, 422)
+        for id_or_link in (registration, link):
+            refused = await request_invoice(platform, id_or_link, {"name": "Example Engines Ltd"}, status=422)
             assert [(error["field"], error["fault"]) for error in refused["errors"]] == [
                 ("/buyer/street", message),
                 ("/buyer/postal_code", message),
@@ -813,7 +865,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         assert page.status_code == 422
         assert message in page.text
         assert 'value="Example Engines Ltd"' in page.text, "the form keeps the input"
-        order = person("Bob", 3) | {"invoice": {"city": "London"}}
+        order = person("Bob", seats=3) | {"invoice": {"city": "London"}}
         refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == [
             "/invoice/street",
@@ -822,7 +874,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         order = person("Bob") | {"invoice": {"vat_id": "none"}}
         refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == ["/invoice/vat_id"]
-        assert (await platform.register(event, person("Cleo", 2) | {"invoice": {}})).status_code == 201
+        assert (await platform.register(event, person("Cleo", seats=2) | {"invoice": {}})).status_code == 201
         without_postcode = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
         (invoice,) = (await request_invoice(platform, link, without_postcode))["items"]
         assert not invoice["lacks_address"], "the country has no postcodes"
@@ -957,8 +1009,8 @@ async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
         created = (await platform.register(event, person("Ada"))).json()
         link, registration = created["link"], created["registration"]["id"]
         await request_invoice(platform, link)
-        category = TAXED_EVENT["categories"][0] | {"tax_percent": 7}
-        changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": [category]})
+        ticket_type = TAXED_EVENT["categories"][0] | {"tax_percent": 7}
+        changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": [ticket_type]})
         assert changed.status_code == 200, changed.text
         assert len((await request_invoice(platform, link))["items"]) == 1
         assert [
@@ -974,9 +1026,9 @@ async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
 async def test_buyer_can_request_an_invoice_until_six_months_after_the_event(monkeypatch):
     async with invoicing_platform() as (platform, event):
         _, link = await register_buyer(platform, event)
-        ends = datetime(2031, 11, 2, tzinfo=ZoneInfo("Europe/Berlin"))
+        deadline = datetime(2031, 11, 2, tzinfo=ZoneInfo("Europe/Berlin"))
         for seconds, is_over in ((-1, False), (1, True)):
-            now_ms = round(ends.timestamp() + seconds) * 1000
+            now_ms = round(deadline.timestamp() + seconds) * 1000
             wall_clock.freeze(now_ms)
             page = (await platform.public.get(f"/r/{link}/invoice")).text
             assert ("Create invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
@@ -995,5 +1047,5 @@ async def test_payments_and_refunds_with_equal_timestamps_keep_their_order():
         month = local_today().strftime("%Y-%m")
         with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-        rows = sheets.get_sheet_by_index(2).to_python()[1:]
-        assert [row for row in rows if row[0].startswith("Without") and row[-1]] == []
+        rows = sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
+        assert [row for row in rows if row[LABEL].startswith("Without") and row[AMOUNT]] == []

@@ -53,8 +53,8 @@ class Bookkeeper:
 
     async def order(self, event, name, seats=1, invoice=ADDRESS, dinner=False, **fields):
         """Place an order, and return its registration id and the amount due."""
-        seat = {"category": "std"} | ({"addons": ["dinner"]} if dinner else {})
-        body = person(name) | {"seats": [seat] * seats} | fields
+        ticket = {"category": "std"} | ({"addons": ["dinner"]} if dinner else {})
+        body = person(name) | {"seats": [ticket] * seats} | fields
         response = await self.platform.register(
             event, body | ({} if invoice is None else {"invoice": invoice})
         )
@@ -81,10 +81,10 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
     platform = bookkeeper.platform
     for name in ("Ada", "Bo"):
         await bookkeeper.record_payment(*await bookkeeper.order(event, name))
-    await bookkeeper.record_payment(*await bookkeeper.order(event, "Cleo", 2, dinner=True))
+    await bookkeeper.record_payment(*await bookkeeper.order(event, "Cleo", seats=2, dinner=True))
     await bookkeeper.record_payment(*await bookkeeper.order(event, "Dan", access_code="third", dinner=True))
     await bookkeeper.record_payment(*await bookkeeper.order(event, "Eve", invoice=None, dinner=True))
-    fay, due = await bookkeeper.order(event, "Fay", 3, dinner=True)
+    fay, due = await bookkeeper.order(event, "Fay", seats=3, dinner=True)
     await bookkeeper.record_payment(fay, due)
     seats = (await platform.organizer.get(f"/v1/registrations/{fay}")).json()["registration"]["seats"]
     await bookkeeper.post(f"/v1/registrations/{fay}/cancel", seat=seats[0]["number"])
@@ -93,7 +93,7 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
     await bookkeeper.record_payment(gus, due)
     await request_invoice(platform, gus, ADDRESS | {"name": "Example Motors Ltd"})
     await bookkeeper.order(event, "Hal")  # pays next month
-    ida, due = await bookkeeper.order(event, "Ida", 2)
+    ida, due = await bookkeeper.order(event, "Ida", seats=2)
     await bookkeeper.record_payment(ida, due - 1234)
     jo, _ = await bookkeeper.order(event, "Jo")
     await bookkeeper.post(f"/v1/registrations/{jo}/cancel")
@@ -103,9 +103,10 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
     await request_invoice(platform, kim, {})
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
     orders = [
-        await bookkeeper.order(other_event, name, 2, dinner=True) for name in ("Lea", "Max", "Noa", "Oto")
+        await bookkeeper.order(other_event, name, seats=2, dinner=True)
+        for name in ("Lea", "Max", "Noa", "Oto")
     ]
-    (lea, lea_due), (max_, _), (noa, noa_due), _ = orders
+    (lea, lea_due), (max_, _), (noa, noa_due), (oto, _) = orders
     await bookkeeper.record_payment(lea, lea_due)
     await bookkeeper.record_payment(max_, 12345)
     await bookkeeper.record_payment(noa, noa_due)
@@ -116,9 +117,7 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
         return [document["total_minor"] for document in documents][2:] == [12345]
 
     async def oto_owes_nothing():
-        documents = (await platform.organizer.get(f"/v1/registrations/{orders[3][0]}/invoices")).json()[
-            "items"
-        ]
+        documents = (await platform.organizer.get(f"/v1/registrations/{oto}/invoices")).json()["items"]
         return len(documents) == 2
 
     await eventually(max_invoice_is_corrected)
@@ -136,38 +135,41 @@ async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
         with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             files = {filename: archive.read(filename) for filename in archive.namelist()}
         workbook = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{month}.xlsx")))
-        documents, payments, taxes, sums, unpaid = (
+        documents, payments, taxes, sums, open_invoices = (
             workbook.get_sheet_by_index(index).to_python()[1:] for index in range(5)
         )
         gross, tax = Counter(), Counter()
-        for row in documents:
-            gross[row[0]] += round(row[-1] * 100)
-            tax[row[0]] += round(row[-2] * 100)
+        for number, *_, tax_euros, gross_euros in documents:
+            gross[number] += round(gross_euros * 100)
+            tax[number] += round(tax_euros * 100)
         assert {f"{number}.pdf" for number in gross} == {
             filename for filename in files if filename.endswith(".pdf")
         }
-        for number, minor in gross.items():
-            total = f"€{abs(minor) / 100:,.2f}"
+        for number, gross_minor in gross.items():
+            total = f"€{abs(gross_minor) / 100:,.2f}"
             assert total in text_of_pdf(files[f"{number}.pdf"]), number
             if f"{number}.xml" in files:
                 root = ElementTree.fromstring(files[f"{number}.xml"])
                 totals = [root.findtext(f".//{{*}}{part}") for part in ("GrandTotalAmount", "TaxTotalAmount")]
-                assert totals == [f"{abs(amount) / 100:.2f}" for amount in (minor, tax[number])], number
+                assert totals == [f"{abs(amount) / 100:.2f}" for amount in (gross_minor, tax[number])], number
         assert sorted(round(row[-1] * 100) for row in payments) == sorted(bookkeeper.money)
 
-        totals = {row[0]: round(row[-1] * 100) for row in sums}
-        invoices, cancelled, received, refunded, uninvoiced, open_, overpaid, still_open = totals.values()
-        assert (received, refunded) == tuple(
-            sum(amount for amount in bookkeeper.money if (amount > 0) == sign) for sign in (True, False)
+        totals = {label: round(euros * 100) for label, _, euros in sums}
+        invoices, cancelled, received, refunded, uninvoiced, unpaid_minor, overpaid, still_open = (
+            totals.values()
         )
-        assert invoices + cancelled + uninvoiced == received + refunded + open_ - overpaid
+        assert (received, refunded) == tuple(
+            sum(amount for amount in bookkeeper.money if (amount > 0) == is_payment)
+            for is_payment in (True, False)
+        )
+        assert invoices + cancelled + uninvoiced == received + refunded + unpaid_minor - overpaid
         assert invoices + cancelled == sum(gross.values())
-        assert still_open == open_ == 9999 + 1234 == round(sum(row[-1] for row in unpaid) * 100)
+        assert still_open == unpaid_minor == 9999 + 1234 == round(sum(row[-1] for row in open_invoices) * 100)
         assert overpaid == 0
         tax_totals = [row for row in taxes if row[0] == "Together"]
-        assert [row[2] for row in tax_totals] == [7, 19]
+        assert [vat_rate for _, _, vat_rate, *_ in tax_totals] == [7, 19]
         assert round(sum(row[-1] for row in tax_totals) * 100) == invoices + cancelled + uninvoiced
-        assert all(round(row[3] + row[4] - row[5], 2) == 0 for row in taxes)
+        assert all(round(net + vat - total, 2) == 0 for *_, net, vat, total in taxes)
 
 
 async def test_an_invoice_that_is_written_later_changes_no_closed_month():
@@ -180,6 +182,7 @@ async def test_an_invoice_that_is_written_later_changes_no_closed_month():
         last_month = today.replace(day=1) - timedelta(days=1)
 
         async def taxes_and_sums(day):
+            """Return the amounts of the tax sheet and of the sum sheet for the month of `day`."""
             month = day.strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
                 workbook = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))

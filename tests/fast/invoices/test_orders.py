@@ -28,6 +28,7 @@ from veltrix.invoices.bills import orders_of
 from veltrix.records.bookings import BookingEntry, BookingStage, booking_records
 
 PRICE = 2500
+FAR_FUTURE_MS = 2**52
 BOB = {"name": "Bob", "email": "bob@example.org"}
 OTHER_BUYER = {"name": "Other Ltd"}
 
@@ -82,9 +83,9 @@ async def create_invoiced_booking(platform, events):
 
 async def transfer_ticket(platform, registration, index=-1):
     """Transfer one ticket to Bob, and return the id of his new registration."""
-    seat = (await platform.ledger.registration(registration)).seats[index].number
-    await post(platform, registration, "transfer", contact=BOB, seat=seat)
-    return received_id(registration, seat)
+    ticket_number = (await platform.ledger.registration(registration)).seats[index].number
+    await post(platform, registration, "transfer", contact=BOB, seat=ticket_number)
+    return received_id(registration, ticket_number)
 
 
 async def rebook(platform, registration, event):
@@ -125,9 +126,17 @@ def company_documents(*ticket_counts):
 
 async def adopt_newest_rules(platform):
     adopt = Envelope(
-        "cmd_" + "9" * 32, "", "", AdoptRules(NEWEST_RULES), Actor.SYSTEM, platform.clock.now_ms(), ""
+        id="cmd_" + "9" * 32,
+        organizer="",
+        event="",
+        body=AdoptRules(NEWEST_RULES),
+        actor=Actor.SYSTEM,
+        stamp_ms=platform.clock.now_ms(),
+        fingerprint="",
     )
-    await platform.service.base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
+    await platform.service.base.submitter.gateway.append_and_wait(
+        adopt, partition=0, wait_s=limits.WAIT_MAX_S, trace=""
+    )
 
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
@@ -136,7 +145,7 @@ async def test_a_new_holder_cannot_replace_the_buyers_invoice(rules_version):
         registration = await create_invoiced_order(platform, events[0])
         await post(platform, registration, "transfer", contact=BOB)
         link = await link_of(platform, registration)
-        assert (await request_invoice(platform, link, OTHER_BUYER, 403))["type"].endswith(
+        assert (await request_invoice(platform, link, OTHER_BUYER, status=403))["type"].endswith(
             "organizer_must_change"
         )
         assert await invoices(platform, link) == []
@@ -149,7 +158,10 @@ async def test_buyer_and_new_holder_each_have_their_own_invoice():
         order = order_of(await platform.ledger.registration(registration))
         await post(platform, registration, "transfer", contact=BOB)
         await post(platform, registration, "seats", category="std")
-        link, order_link = await link_of(platform, registration), platform.signer.order_link(registration, 1)
+        link, order_link = (
+            await link_of(platform, registration),
+            platform.signer.order_link(registration, holder=1),
+        )
         [holder_invoice] = (await request_invoice(platform, link, {}))["items"]
         assert (holder_invoice["buyer"]["name"], holder_invoice["total_minor"]) == ("Bob", PRICE)
         for reader, statuses in ((link, [404, 200]), (order_link, [200, 404])):
@@ -192,8 +204,8 @@ async def test_a_corrected_address_reaches_the_registration_that_issues_the_invo
         )
         original = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()
         assert original["contact"]["email"] == "a@example.com"
-        for ref in (registration, new_registration):
-            assert await invoices(platform, await link_of(platform, ref))
+        for registration_id in (registration, new_registration):
+            assert await invoices(platform, await link_of(platform, registration_id))
 
 
 async def test_a_date_of_a_booking_that_is_transferred_and_rebooked_stays_invoiced(monkeypatch):
@@ -226,41 +238,46 @@ async def test_stale_read_from_a_former_primary_does_not_suppress_a_credit_note(
         order = await create_invoiced_order(platform, events[0], pays=False)
         ticket = await transfer_ticket(platform, order)
         assert await documents(platform, order) == company_documents(1)
-        read = platform.ledger.registration
-        before = await read(ticket)
+        read_registration = platform.ledger.registration
+        stale_ticket = await read_registration(ticket)
 
-        async def stale_read(identity, **options):
-            return before if identity == ticket else await read(identity, **options)
+        async def stale_read(registration_id, **options):
+            return (
+                stale_ticket
+                if registration_id == ticket
+                else await read_registration(registration_id, **options)
+            )
 
         async def barrier():
-            if (await read(ticket)).version > before.version:
-                platform.ledger.registration = read
+            if (await read_registration(ticket)).version > stale_ticket.version:
+                platform.ledger.registration = read_registration
 
         platform.ledger.registration, platform.ledger.barrier = stale_read, barrier
         (await platform.organizer.post(f"/v1/registrations/{ticket}/cancel")).raise_for_status()
 
         async def is_credited():
-            return (await read(order)).invoices[-1].cancels
+            return (await read_registration(order)).invoices[-1].cancels
 
         await eventually(is_credited)
 
 
 async def test_each_credit_note_names_the_invoice_that_was_open():
     async with platform_with_series() as (platform, events):
-        registration = await create_invoiced_order(platform, events[0], 2)
+        registration = await create_invoiced_order(platform, events[0], seats=2)
         transferred = await transfer_ticket(platform, registration)
         await request_invoice(platform, await link_of(platform, registration), OTHER_BUYER)
         await cancel_and_refund(platform, transferred)
         renamed = [(OTHER_BUYER["name"], count * PRICE) for count in (2, -2, 1)]
         assert await documents(platform, registration) == [*company_documents(2, -2), *renamed]
         stored = (await platform.ledger.registration(registration)).invoices
-        assert [stored[1].about, stored[3].about] == [stored[0].name, stored[2].name]
+        first_invoice, first_credit, second_invoice, second_credit, _ = stored
+        assert [first_credit.about, second_credit.about] == [first_invoice.name, second_invoice.name]
 
 
 async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
     async with online_shop() as (platform, _, _event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        created = (await book(platform, booking(await paid_dates(platform, [3, 3, 3])))).json()
+        created = (await book(platform, booking(await paid_dates(platform, capacities=[3, 3, 3])))).json()
         await request_invoice(platform, created["dates"][0]["link"], ADDRESS)
         last = (await platform.public.get(f"/v1/registrations/{created['dates'][2]['link']}")).json()[
             "registration"
@@ -288,7 +305,7 @@ async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctab
         first, second, third = await create_invoiced_booking(platform, events[:3])
         await post_payment(platform, third, PRICE)
         await post(platform, third, "cancel")
-        buyer = await create_invoiced_order(platform, events[3], 2)
+        buyer = await create_invoiced_order(platform, events[3], seats=2)
         transferred = await transfer_ticket(platform, buyer)
         await adopt_newest_rules(platform)
         assert await documents(platform, first) == company_documents(3)
@@ -304,7 +321,7 @@ async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctab
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
-    """Invoices are credited immediately. Under old rules, accounts are settled only after the upgrade."""
+    """Invoices are credited immediately. Under rules version 10, the charges end only after the upgrade."""
     async with platform_with_series(rules_version=rules_version) as (platform, events):
         with_invoice = await create_invoiced_order(platform, events[0], pays=False)
         without_invoice = (await platform.register(events[0], person("Bo", payment="at_door"))).json()[
@@ -315,7 +332,7 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
         await adopt_newest_rules(platform)
 
         async def is_settled():
-            for record in await platform.documents.due("event_settlement", 2**52, 1):
+            for record in await platform.documents.due("event_settlement", FAR_FUTURE_MS, limit=1):
                 if record.due_ms > platform.clock.now_ms() + 60_000:
                     await platform.documents.change(replace(record, due_ms=1))
                     platform.service.base.billing.cancelled_events._work.wake()
@@ -327,24 +344,28 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
 
 @pytest.mark.parametrize(("stage", "waits"), [(BookingStage.RELEASING, True), (BookingStage.RELEASED, False)])
 async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decided(stage, waits):
-    """Otherwise the booking's invoice would be rechecked for months."""
+    """A booking is abandoned while the command that reserves one of its dates is lost.
+
+    Once the other dates are released, the bill must count as complete. Otherwise the booking's invoice would
+    be rechecked for months.
+    """
     async with platform_with_series() as (platform, events):
         booked = (await book(platform, booking(events[:2], payment="at_door"))).json()
-        base, link = platform.service.base, booked["dates"][0]["link"]
+        foundation, link = platform.service.base, booked["dates"][0]["link"]
         first = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["id"]
-        registration = await base.ports.queries.registration(first)
-        records = booking_records(base.ports.documents, base.signer, base.ports.entropy)
+        registration = await foundation.ports.queries.registration(first)
+        records = booking_records(foundation.ports.documents, foundation.signer, foundation.ports.entropy)
         record = await records.get("acme", registration.booking)
         record.value.dates.append(BookingEntry(events[2], "cmd_lost"))
         record.value.stage = stage
         assert await records.change(record, record.value, due_ms=0)
-        bill = await base.billing.bills.load(registration, order_of(registration))
+        bill = await foundation.billing.bills.load(registration, order_of(registration))
         assert bill.parts.is_incomplete is waits
 
 
 async def test_a_requested_invoice_covers_a_ticket_that_is_transferred_before_it_is_issued():
     async with platform_with_series(SELLER | {"receipts": True}) as (platform, events):
-        registration = await create_invoiced_order(platform, events[0], 2, pays=False)
+        registration = await create_invoiced_order(platform, events[0], seats=2, pays=False)
         await transfer_ticket(platform, registration)
         assert await documents(platform, registration) == []
         await post_payment(platform, registration, 2 * PRICE)
@@ -366,8 +387,8 @@ async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_ca
 async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(rules_version, is_cancelled):
     """Rules version 10 cannot rebook part of a registration, so that case upgrades first."""
     async with platform_with_series(rules_version=rules_version) as (platform, events):
-        registration = await create_invoiced_order(platform, events[0], 2)
-        transferred = await transfer_ticket(platform, registration, 0)
+        registration = await create_invoiced_order(platform, events[0], seats=2)
+        transferred = await transfer_ticket(platform, registration, index=0)
         if is_cancelled:
             await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
         if rules_version == 10:
@@ -375,8 +396,14 @@ async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(
             assert offers.json()["items"] == []
             await adopt_newest_rules(platform)
         new_registration = await rebook(platform, registration, events[1])
-        for ref, expected_minor in ((registration, 0), (transferred, PRICE), (new_registration, PRICE)):
-            view = (await platform.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
+        for registration_id, expected_minor in (
+            (registration, 0),
+            (transferred, PRICE),
+            (new_registration, PRICE),
+        ):
+            view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+                "registration"
+            ]
             assert view["payment"]["paid_minor"] == expected_minor
         if is_cancelled:
             await rebook(platform, transferred, events[2])
@@ -393,17 +420,17 @@ async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(
         assert (sorted(line.day for line in invoice.lines), invoice.paid_minor) == (days, len(days) * PRICE)
 
 
-@pytest.mark.parametrize("is_updated", [False, True])
-async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_tickets(is_updated):
+@pytest.mark.parametrize("upgrades_rules", [False, True])
+async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_tickets(upgrades_rules):
     """Under rules version 10, a transferred ticket takes its invoice lines along.
 
     Each ticket must still be credited only once.
     """
     async with platform_with_series(rules_version=10) as (platform, events):
-        buyer = await create_invoiced_order(platform, events[0], 3)
+        buyer = await create_invoiced_order(platform, events[0], seats=3)
         transferred = await transfer_ticket(platform, buyer)
-        await transfer_ticket(platform, buyer, 1)
-        if is_updated:
+        await transfer_ticket(platform, buyer, index=1)
+        if upgrades_rules:
             await adopt_newest_rules(platform)
         link = await link_of(platform, buyer)
         for _ in range(2):

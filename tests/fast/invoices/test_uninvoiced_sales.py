@@ -58,7 +58,7 @@ def test_the_rounding_of_a_fee_changes_no_rate():
 
 
 def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_retained():
-    """Rows converted from old rules allocate such a payment to the ticket."""
+    """Rows converted from data that predates the journal allocate such a payment to the ticket."""
     undecided = Pot.UNDECIDED, 1
     assert sales_per_step(
         [charge(4000, 1900)],

@@ -39,7 +39,8 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
             await records.change(record, 0, due_ms=0)
 
         await records.add(
-            records.new("acme", "bad", 0, 1, due_ms=1), records.new("acme", "good", 0, 1, due_ms=2)
+            records.new("acme", "bad", value=0, created_ms=1, due_ms=1),
+            records.new("acme", "good", value=0, created_ms=1, due_ms=2),
         )
         work = DueWork(WorkKind.BOOKING, records, step, platform.service.base.stores.retries, at_once=1)
         await platform.service.stop()

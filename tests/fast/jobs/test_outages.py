@@ -1,6 +1,6 @@
 """Tests that started background jobs finish after an outage of any length, without a retry by the client.
 
-An outage stops the command processor for hours of simulated time, and `RESUMES_S` is the time allowed for
+An outage stops the command processor for hours of simulated time, and `RECOVERY_S` is the time allowed for
 recovery. A series is a repeating event, and a booking has one registration (2000 cents here) for each of
 several of its dates.
 """
@@ -124,8 +124,8 @@ async def day_refund_case(platform):
 
 async def reschedule_case(platform):
     event = await platform.open_event()
-    (seat,) = (await platform.register(event)).json()["registration"]["seats"]
-    scan = {"ticket": seat["ticket"], "scan_id": "scan-on-the-first-date"}
+    (ticket,) = (await platform.register(event)).json()["registration"]["seats"]
+    scan = {"ticket": ticket["ticket"], "scan_id": "scan-on-the-first-date"}
     (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).raise_for_status()
     body = {"starts_at": "2031-05-02T10:00", "revalidate_tickets": True}
     yield platform.organizer.post(f"/v1/events/{event}/reschedule", json=body)
@@ -170,7 +170,7 @@ async def invitations_case(platform):
     path = f"/v1/events/{await platform.open_event()}/invitations"
     yield platform.organizer.post(path, json={"addresses": "ada@example.org"})
     assert (await platform.organizer.get(path)).json()["counts"]["unsent"] == 0
-    assert len(await platform.notification_settings.actions(0, 10)) == 1
+    assert len(await platform.notification_settings.actions(after_seq=0, limit=10)) == 1
 
 
 async def invitation_deletion_case(platform):
@@ -197,10 +197,12 @@ async def pass_offer_case(platform):
 
 async def pass_sync_case(platform):
     """Cancelling a series closes the sale of its multi-visit passes."""
-    series, sale = await create_pass_sale(platform)
-    first = (await dates(platform, series))[0]["event"]
-    yield platform.organizer.post(f"/v1/series/{series}/changes", json={"event": first, "what": "cancel"})
-    assert (await platform.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
+    series, pass_event = await create_pass_sale(platform)
+    first_date = (await dates(platform, series))[0]["event"]
+    yield platform.organizer.post(
+        f"/v1/series/{series}/changes", json={"event": first_date, "what": "cancel"}
+    )
+    assert (await platform.organizer.get(f"/v1/events/{pass_event}")).json()["status"] == "closed"
 
 
 async def series_change_case(platform):
@@ -249,6 +251,7 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
     The job's last step also fails, which covers jobs that send no commands. The import's outage lasts longer
     than its upload is normally kept.
     """
+    # "series-date" is the rebooking job that is used up to version 10 of the business rules.
     rules_version = 10 if name == "series-date" else limits.NEWEST_RULES
     async with simulated_platform(rules_version=rules_version) as platform:
         jobs, case, job_ids = platform.service.jobs, CASES_BY_JOB_KIND[name](platform), []
@@ -267,7 +270,8 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
         await request
         await advance_hours(hours=50 if name == "import" else 6)
         job = (await platform.organizer.get(f"/v1/jobs/{job_ids[0]}")).json()
-        assert (job["status"] in ("waiting", "running"), "stalled_since" in job) == (True, True), job
+        assert job["status"] in ("waiting", "running"), job
+        assert "stalled_since" in job, job
         jobs.register(kind)
         await platform.start_processing()
         await asyncio.sleep(RESUMES_S + limits.JOB_LEASE_S)
@@ -312,12 +316,12 @@ async def test_paid_course_is_fully_cancelled_after_an_outage(hours):
         provider.pay(payment)
         await send_payment_webhook(platform, payment)
         await asyncio.sleep(5)
-        repeat = await send_during_outage(
+        resend = await send_during_outage(
             platform, platform.public, f"/v1/registrations/{link}/dates/cancel", hours=hours
         )
         assert await balances(platform, events) == [("cancelled", 400)] * 4
         assert provider.page_of(payment).refunded_minor == 6400
-        assert (await repeat()).status_code == 200
+        assert (await resend()).status_code == 200
 
 
 @in_simulated_time
@@ -350,9 +354,9 @@ async def test_one_bank_transfer_for_a_course_is_recorded_once():
         _, events = await create_series_with_dates(platform)
         _, path = await create_booking(platform, events)
         body = {"amount_minor": 8000, "reference": "statement 1"}
-        repeat = await send_during_outage(platform, platform.organizer, f"{path}/dates/payments", body)
+        resend = await send_during_outage(platform, platform.organizer, f"{path}/dates/payments", body)
         assert await balances(platform, events) == [("confirmed", 2000)] * 4
-        assert (await repeat()).status_code == 200
+        assert (await resend()).status_code == 200
         assert await balances(platform, events) == [("confirmed", 2000)] * 4
 
 
@@ -367,17 +371,17 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
         ]
         await platform.stop_processing()
         assert (await platform.organizer.post(paths[0], json={"amount_minor": 8000})).status_code == 503
-        appended = await platform.appended()
+        command_count = await platform.appended()
         await advance_hours(hours=1)
-        again = await platform.organizer.post(paths[1], json={"amount_minor": 8000})
-        assert (again.status_code, again.json()["type"]) == (
+        duplicate = await platform.organizer.post(paths[1], json={"amount_minor": 8000})
+        assert (duplicate.status_code, duplicate.json()["type"]) == (
             409,
             "urn:veltrix:problem:payment_being_recorded",
         )
         (job,) = (await platform.organizer.get(f"/v1/jobs?event={events[0]}")).json()["items"]
         assert job["indivisible"]
         assert not (await platform.organizer.delete(f"/v1/jobs/{job['id']}")).json()["stopping"]
-        assert await platform.appended() == appended
+        assert await platform.appended() == command_count
         await platform.start_processing()
         await asyncio.sleep(RESUMES_S)
         assert await balances(platform, events) == [("confirmed", 2000)] * 4
@@ -391,9 +395,9 @@ async def test_a_repeated_rebooking_gets_the_new_registration():
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2000})).is_success
         path = f"/v1/registrations/{created['link']}/other-dates"
-        repeat = await send_during_outage(platform, platform.public, path, {"event": events[2]})
+        resend = await send_during_outage(platform, platform.public, path, {"event": events[2]})
         assert await balances(platform, events) == [("cancelled", 0), ("confirmed", 2000)]
-        assert (await repeat()).is_success
+        assert (await resend()).is_success
         assert await balances(platform, events) == [("cancelled", 0), ("confirmed", 2000)]
 
 
@@ -407,7 +411,7 @@ async def test_job_abandoned_by_release_0_7_resumes_only_when_the_request_is_ret
         await platform.stop_processing()
         assert (await platform.organizer.post(f"{path}/dates/payments", **request)).status_code == 503
         records = platform.service.jobs.records
-        (record,) = await records.page("acme", 1, event=events[0])
+        (record,) = await records.page("acme", limit=1, event=events[0])
         record.value.status, record.value.problem, record.value.claim = JobStatus.FAILED, "overloaded", ""
         assert await records.change(record, record.value, due_ms=0)
         await platform.start_processing()

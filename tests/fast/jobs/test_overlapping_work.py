@@ -16,10 +16,12 @@ from veltrix.records.store import RecordStore
 async def test_slow_step_or_failed_poll_does_not_block_other_records():
     """A record's value is its duration. Record 5 never starts, because records 0 and 4 occupy both slots."""
     async with simulated_platform() as platform:
-        base, started = platform.service.base, []
-        records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
+        foundation, started = platform.service.base, []
+        records = RecordStore(
+            foundation.ports.documents, foundation.signer, foundation.ports.entropy, "example", int
+        )
         for number, seconds in enumerate([600, 1, 1, 1, 600, 1]):
-            await records.add(records.new("acme", str(number), seconds, 1, due_ms=1))
+            await records.add(records.new("acme", str(number), value=seconds, created_ms=1, due_ms=1))
 
         async def step(record):
             started.append(record.id)
@@ -31,7 +33,7 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
             raise RuntimeError
 
         records.due = fail_once
-        work = DueWork(WorkKind.PAYMENT, records, step, base.stores.retries, at_once=2)
+        work = DueWork(WorkKind.PAYMENT, records, step, foundation.stores.retries, at_once=2)
         worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))
         await asyncio.sleep(100)
         worker.cancel()
@@ -43,11 +45,15 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
 async def test_start_now_respects_the_concurrency_limit_and_leases_started_records():
     """Nothing starts before the loop runs. A lease is a future `due_ms`, which keeps other processes away."""
     async with simulated_platform() as platform:
-        base = platform.service.base
-        records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
-        urgent = [records.new("acme", str(number), number, 1) for number in range(3)]
+        foundation = platform.service.base
+        records = RecordStore(
+            foundation.ports.documents, foundation.signer, foundation.ports.entropy, "example", int
+        )
+        urgent = [records.new("acme", str(number), value=number, created_ms=1) for number in range(3)]
         await records.add(*urgent)
-        work = DueWork(WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), base.stores.retries, at_once=2)
+        work = DueWork(
+            WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), foundation.stores.retries, at_once=2
+        )
         assert not await work.start_now(urgent[0])
         worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))
         await asyncio.sleep(1)

@@ -53,13 +53,13 @@ async def wait_for_job_end(jobs: JobRunner, job: str):
 async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
     """The first process dies in the third step, so only that step runs twice."""
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
-    done: list[tuple[str, int]] = []
+    executed_steps: list[tuple[str, int]] = []
     hanging = asyncio.Event()
 
     def make_step(name, dies_at):
         async def step(context):
             number = context.progress.next
-            done.append((name, number))
+            executed_steps.append((name, number))
             if number == dies_at:
                 hanging.set()
                 await asyncio.Event().wait()
@@ -70,7 +70,7 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
         return step
 
     async with running_platform(deciding=False) as platform:
-        first, second = (
+        first_runner, second_runner = (
             JobRunner(
                 platform.service.base.ports.documents,
                 platform.service.base.ports.clock,
@@ -90,19 +90,26 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
                 platform.service.base.meters,
             ),
         )
-        first.register(kind := job_kind_with_step(make_step("first", 2)))
-        second.register(job_kind_with_step(make_step("second", None)))
-        record = await first.start(API_KEY, kind, Params(), total=5)
-        first_task = asyncio.create_task(first.run())
+        first_runner.register(kind := job_kind_with_step(make_step("first", 2)))
+        second_runner.register(job_kind_with_step(make_step("second", None)))
+        record = await first_runner.start(API_KEY, kind, Params(), total=5)
+        first_task = asyncio.create_task(first_runner.run())
         await hanging.wait()
         first_task.cancel()
-        abandoned = await first.records.get("acme", record.id)
-        await first.records.change(abandoned, abandoned.value, due_ms=1)  # expire the lease
-        second_task = asyncio.create_task(second.run())
-        job = await wait_for_job_end(second, record.id)
+        abandoned = await first_runner.records.get("acme", record.id)
+        await first_runner.records.change(abandoned, abandoned.value, due_ms=1)  # expire the lease
+        second_task = asyncio.create_task(second_runner.run())
+        job = await wait_for_job_end(second_runner, record.id)
         second_task.cancel()
-        await first.close()
-    assert done == [("first", 0), ("first", 1), ("first", 2), ("second", 2), ("second", 3), ("second", 4)]
+        await first_runner.close()
+    assert executed_steps == [
+        ("first", 0),
+        ("first", 1),
+        ("first", 2),
+        ("second", 2),
+        ("second", 3),
+        ("second", 4),
+    ]
     assert (job.status, job.done, job.counts) == (JobStatus.DONE, 5, {"seen": 5})
 
 
@@ -125,17 +132,20 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
         release_step.set()
         job = await wait_for_job_end(jobs, path.rpartition("/")[2])
         assert (job.status, job.done) == (JobStatus.STOPPED, 1)
-        later = await jobs.start(API_KEY, kind, Params(), due_ms=platform.clock.now_ms() + 60_000)
-        assert (await platform.organizer.delete(f"/v1/jobs/{later.id}")).json()["status"] == "stopped"
-        other = platform.client(await platform.new_key("write", organizer="other"))
-        assert (await other.delete(path)).status_code == 404
-        assert (await other.get("/v1/jobs")).json()["items"] == []
-        first = (await platform.organizer.get("/v1/jobs?limit=1")).json()
-        second = (
-            await platform.organizer.get("/v1/jobs", params={"limit": 1, "cursor": first["next_cursor"]})
+        scheduled_job = await jobs.start(API_KEY, kind, Params(), due_ms=platform.clock.now_ms() + 60_000)
+        assert (await platform.organizer.delete(f"/v1/jobs/{scheduled_job.id}")).json()["status"] == "stopped"
+        other_organizer = platform.client(await platform.new_key("write", organizer="other"))
+        assert (await other_organizer.delete(path)).status_code == 404
+        assert (await other_organizer.get("/v1/jobs")).json()["items"] == []
+        first_page = (await platform.organizer.get("/v1/jobs?limit=1")).json()
+        second_page = (
+            await platform.organizer.get("/v1/jobs", params={"limit": 1, "cursor": first_page["next_cursor"]})
         ).json()
-        assert {item["id"] for item in first["items"] + second["items"]} == {job_id_from_path(path), later.id}
-        assert second["next_cursor"] is None
+        assert {item["id"] for item in first_page["items"] + second_page["items"]} == {
+            job_id_from_path(path),
+            scheduled_job.id,
+        }
+        assert second_page["next_cursor"] is None
 
 
 def job_id_from_path(path: str) -> str:
@@ -163,7 +173,7 @@ async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(mon
 
 
 async def test_jobs_wait_while_many_requests_are_open():
-    """Jobs pause once `CROWD_HELD` requests are pending (`gateway.held`), not counting their own."""
+    """Jobs pause once the number of pending requests reaches a limit, not counting the jobs' own five."""
     async with running_platform(deciding=False) as platform:
         jobs, gateway = platform.service.jobs, platform.service.base.submitter.gateway
         throttle = jobs.create_throttle()
@@ -191,7 +201,7 @@ async def test_expired_documents_are_deleted():
     async with running_platform(deciding=False) as platform:
         records = platform.service.jobs.records
         job = (await platform.service.jobs.start(API_KEY, UNREGISTERED_KIND, Params())).value
-        old = records.new("acme", "old", job, 1, expires_ms=1)
+        old = records.new("acme", "old", value=job, created_ms=1, expires_ms=1)
         await records.add(old)
         platform.service.jobs._last_expiry_s = -1e9
         platform.service.jobs._wake.set()
@@ -266,8 +276,8 @@ async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(erro
             job["stalled_since"],
         )
         assert (await jobs.records.get("acme", job_id)).value.attempts == 0
-        other = platform.client(await platform.new_key("read", organizer="other"))
-        assert (await other.get("/v1/stalled-work")).json()["items"] == []
+        other_organizer = platform.client(await platform.new_key("read", organizer="other"))
+        assert (await other_organizer.get("/v1/stalled-work")).json()["items"] == []
         errors.clear()
         await advance_hours(hours=0.1, retries=1)
         assert (await jobs.records.get("acme", job_id)).value.status is JobStatus.DONE

@@ -91,7 +91,7 @@ async def test_recorded_failures_survive_server_downtime(store):
     """On startup, a server deletes expired documents before it retries anything."""
     await store.stalls.record(WorkKind.REFUND, await store.schedule_payment(due_in_s=20), "unavailable")
     store.time_ms += 5 * 3_600_000
-    await store.documents.expire(store.time_ms, 100)
+    await store.documents.expire(store.time_ms, limit=100)
     await store.stalls.record(WorkKind.REFUND, await store.schedule_payment(due_in_s=20), "unavailable")
     assert await store.stall_ages_s() == {WorkKind.REFUND: 5 * 3600}
 
@@ -110,7 +110,7 @@ async def test_overdue_work_keeps_its_age_when_it_first_fails(store):
         raise Unavailable("the provider is down")
 
     records = RecordStore(store.documents, Signer(b"s" * 32), SystemEntropy(), "online_payment", int)
-    await records.add(records.new("acme", "pay_1", 0, store.time_ms, due_ms=store.time_ms))
+    await records.add(records.new("acme", "pay_1", value=0, created_ms=store.time_ms, due_ms=store.time_ms))
     store.time_ms += 5 * 3_600_000
     await DueWork(WorkKind.PAYMENT, records, fail, Retries(store.stalls, store, SystemEntropy())).run_round()
     (stall,) = await store.stalls.of_organizer("acme")

@@ -1,9 +1,8 @@
 """Tests of converting facts (domain events) that predate the money journal into journal rows.
 
-`Sale(10)` sells tickets at 10,000 cents and 19% VAT under version 10 of the business rules, the last without
-a journal. Its clock starts on 15 January 2027, and `update()` upgrades the rules. A row is a `Charge` (an
-amount owed) or an `Entry`, which moves money between pots (accounts). An allocation is an entry within one
-registration.
+`Sale` sells tickets at 10,000 cents and 19% VAT under the given version of the business rules. Version 10 is
+the last without a journal. The clock starts on 15 January 2027. A row is a `Charge` (an amount owed) or an
+`Entry`, which moves money between pots (accounts). An allocation is an entry within one registration.
 """
 
 from collections import Counter
@@ -14,7 +13,7 @@ import pytest
 from tests.support.domain.partition import dummy_payload
 from tests.support.journal import FactList, Sale, audit_problems
 from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
 from veltrix.encoding.wire import decode_fact
@@ -38,16 +37,16 @@ def charged_by_rate(rows):
 
 def set_vat(sale, tax_bp):
     event = sale.partition.event(sale.event)
-    categories = tuple(replace(category, tax_bp=tax_bp) for category in event.spec.categories)
-    sale.submit(ask.ChangeEvent(replace(event.spec, categories=categories), event.version))
+    ticket_types = tuple(replace(ticket_type, tax_bp=tax_bp) for ticket_type in event.spec.categories)
+    sale.submit(commands.ChangeEvent(replace(event.spec, categories=ticket_types), event.version))
 
 
 async def test_each_instalment_has_its_own_day():
-    """Old rules merge payments that share a reference.
+    """Rules version 10 merged payments that share a reference, so the conversion must separate them.
 
-    Without an explicit day, the event's time zone decides.
+    A payment without an explicit day is dated in the event's time zone, where it is already 5 February.
     """
-    sale = Sale(10)
+    sale = Sale(rules=10)
     registration = sale.register("std")
     sale.pay(registration, 3_000, "RF1", day="2027-01-02")
     sale.partition.advance_time(20 * DAY_S + 15.5 * 3_600)  # 23:30 in UTC
@@ -59,14 +58,14 @@ async def test_each_instalment_has_its_own_day():
 
 
 async def test_ticket_keeps_the_vat_rate_at_which_it_was_sold():
-    sale = Sale(10)
+    sale = Sale(rules=10)
     first, second = sale.register("std"), sale.register("std")
     set_vat(sale, 700)
     sale.pay(first, 10_000)
     sale.register("std")
     assert charged_by_rate(await sale.rows()) == {1_900: 20_000, 700: 10_000}
     sale.adopt_newest_rules()
-    sale.submit(ask.Cancel(second))
+    sale.submit(commands.Cancel(second))
     assert charged_by_rate(await sale.rows()) == {1_900: 10_000, 700: 10_000}
 
 
@@ -81,7 +80,7 @@ async def test_negative_payment_converts_to_a_refund(rules):
 
 
 async def test_mistaken_payment_converts_to_a_reversal():
-    sale = Sale(10)
+    sale = Sale(rules=10)
     registration = sale.register("std")
     sale.pay(registration, 10_000)
     sale.pay(registration, -10_000, mistaken=True)
@@ -89,11 +88,11 @@ async def test_mistaken_payment_converts_to_a_reversal():
 
 
 async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
-    sale = Sale(10)
+    sale = Sale(rules=10)
     registration = sale.register("std", "std")
     sale.pay(registration, 20_000, day="2027-01-02")
     rows_before = len(await sale.rows())
-    sale.submit(ask.Transfer(registration, "friend", dummy_payload("cmd_1"), seat=2))
+    sale.submit(commands.Transfer(registration, "friend", dummy_payload("cmd_1"), seat=2))
     rows = (await sale.rows())[rows_before:]
     assert money_movements(rows) == [("move", 10_000, "2027-01-15")] * 2
     assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
@@ -103,16 +102,18 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
 
 
 async def test_change_to_a_free_ticket_reverses_the_charge():
-    sale = Sale(3)
+    sale = Sale(rules=3)
     registration = sale.partition.registered(sale.event, "std")
-    sale.submit(ask.Move(registration, seat=1, category="free"))
+    sale.submit(commands.Move(registration, seat=1, category="free"))
     assert [row.amount_minor for row in await sale.rows()] == [10_000, -10_000]
 
 
 @pytest.mark.parametrize("version", recorded_versions())
 async def test_the_recorded_logs_of_every_rules_version_balance(version):
-    """Recordings lack the rebooking records, or contain only one of a rebooking's two commands, so
-    rebookings may leave money in transit.
+    """Problems with rebookings (moves to another date) are ignored.
+
+    The recorded logs lack the rebooking jobs ("job_…"), and may contain only one of a rebooking's two
+    commands, which leaves its money in transit.
     """
     for log in read_recording(path_of(version)).logs:
         facts = [decode_fact(bytes(fact)) for step in log.steps for fact in step.result.facts]

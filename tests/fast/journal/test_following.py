@@ -71,14 +71,14 @@ async def rebuild_rows(sale):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rules):
-    sale, store, kills = sell(Sale(rules), 5), FlakyJournalStore(fails=True), 0
+    sale, store, crashes = sell(Sale(rules), 5), FlakyJournalStore(fails=True), 0
     while True:
         try:
             rows = await all_rows(create_journal(sale.ledger, store))
             break
         except (Unavailable, OutcomeUnknown):
-            kills += 1
-    assert kills > 3
+            crashes += 1
+    assert crashes > 3
     assert (len(rows), rows) == (15, await rebuild_rows(sale))
 
 
@@ -117,7 +117,9 @@ async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_siz
 async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
     """The journal has seen three orders when the ledger is restored from a backup with only one."""
     store, restored = MemoryJournal(), sell(Sale(), 1)
-    await all_rows(create_journal(sell(sell(Sale(), 1), 2).ledger, store))
+    original = sell(Sale(), 1)
+    sell(original, 2)
+    await all_rows(create_journal(original.ledger, store))
     restored.partition.advance_time(60)
     sell(restored, sold_since)
     assert await all_rows(create_journal(restored.ledger, store)) == await rebuild_rows(restored)

@@ -95,7 +95,7 @@ async def test_journal_totals_match_the_event_summaries(rules):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_nothing_is_due_for_a_cancelled_event(rules):
-    """Nothing is due even before the charges are reversed, which under rules 10 waits for an upgrade."""
+    """Nothing is due even before the charges are reversed, which rules version 10 cannot do."""
     async with running_platform(rules_version=rules) as platform:
         purchase = await register_and_pay(platform, 1000)
         assert (await platform.organizer.post(f"/v1/events/{purchase['event']}/cancel")).is_success
@@ -158,20 +158,20 @@ async def test_invalid_parameters_return_the_matching_problem_type(path, expecte
 async def test_a_key_sees_only_its_organizer_and_events():
     async with running_platform() as platform:
         visible, hidden = await register_and_pay(platform, 2500), await register_and_pay(platform, 2500)
-        key, text = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
+        key, key_secret = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
         await platform.access.add(replace(key, events=frozenset({visible["event"]})))
-        limited, foreign = (
-            platform.client(text),
+        single_event_client, other_organizer = (
+            platform.client(key_secret),
             platform.client(await platform.new_key("read", organizer="other")),
         )
-        assert {row["order"] for row in await get_items(limited)} == {visible["order"]}
-        assert (await limited.get(f"/v1/orders/{visible['order']}")).status_code == 200
-        (total,) = await get_items(limited, "/v1/journal/totals")
-        (payment,) = await get_items(limited, "/v1/journal/payments")
+        assert {row["order"] for row in await get_items(single_event_client)} == {visible["order"]}
+        assert (await single_event_client.get(f"/v1/orders/{visible['order']}")).status_code == 200
+        (total,) = await get_items(single_event_client, "/v1/journal/totals")
+        (payment,) = await get_items(single_event_client, "/v1/journal/payments")
         assert (total["received_minor"], payment["registration"]) == (2500, visible["id"])
         for path in ("", "/totals", "/payments"):
-            assert await get_items(foreign, f"/v1/journal{path}") == []
-        for client in (limited, foreign):
+            assert await get_items(other_organizer, f"/v1/journal{path}") == []
+        for client in (single_event_client, other_organizer):
             assert problem_type(await client.get(f"/v1/journal?event={hidden['event']}")) == "unknown_event"
             assert problem_type(await client.get(f"/v1/orders/{hidden['order']}")) == "unknown_order"
             assert problem_type(await client.get(f"/v1/orders/{hidden['order']}/journal")) == "unknown_order"

@@ -66,12 +66,19 @@ class GatewayWithoutJournal:
 
 
 async def test_share_of_a_joint_payment_is_not_recorded_as_a_move():
-    """Rules 10 set `moved` both on rebooked money and on a share of one payment for several registrations."""
+    """Rules version 10 sets `moved` both on rebooked money and on one date's share of a joint payment."""
     async with running_platform(rules_version=10) as platform:
-        new = await platform.ledger.registration((await pay_and_rebook(platform, 1000))["id"])
-        base = platform.service.base
-        shared = RecordPayment(
-            new.id, new.person, amount_minor=1000, reference="", source=MoneySource.BY_HAND, moved=True
+        rebooked = await platform.ledger.registration((await pay_and_rebook(platform, 1000))["id"])
+        foundation = platform.service.base
+        record_share = RecordPayment(
+            rebooked.id,
+            rebooked.person,
+            amount_minor=1000,
+            reference="",
+            source=MoneySource.BY_HAND,
+            moved=True,
         )
-        assert await base.system_commands.submit_one(await base.event_cache.latest(new.event), shared)
+        assert await foundation.system_commands.submit_one(
+            await foundation.event_cache.latest(rebooked.event), record_share
+        )
         assert await sums_by_kind(platform) == {"payment": 2000, "move": 2000}

@@ -33,7 +33,9 @@ def test_macros_escape_content_and_attributes_exactly_once():
     text = '"><script>'
     html = render(EVERY_MACRO, text=text, fields=dict.fromkeys("abd", text), faults={"a": text, "f": text})
     assert "&#34;&gt;&lt;script&gt;" in html
-    assert ("<script" in html, "&amp;" in html, "&lt;s" in html.replace("&lt;script", "")) == (False,) * 3
+    assert "<script" not in html
+    assert "&amp;" not in html, "nothing is escaped twice"
+    assert "&lt;s" not in html.replace("&lt;script", ""), "the macros' own tags are not escaped"
 
 
 def test_field_references_its_hint_and_error_and_keeps_its_value():

@@ -38,7 +38,7 @@ TOKEN = SIGNER.bounce(NOTICE)
 
 
 @pytest.mark.parametrize(
-    ("group", "bounce_kind", "status"),
+    ("recipient_fields", "bounce_kind", "status"),
     [
         (recipient_status("5.1.1"), Said.HARD, "5.1.1"),
         (recipient_status("5.1.10"), Said.HARD, "5.1.10"),
@@ -85,10 +85,14 @@ TOKEN = SIGNER.bounce(NOTICE)
         (recipient_status("2.0.0", "relayed (to mx)"), Said.DELIVERED, "2.0.0"),
     ],
 )
-def test_delivery_status_is_classified_as_hard_soft_or_delivered(group, bounce_kind, status):
+def test_delivery_status_is_classified_as_hard_soft_or_delivered(recipient_fields, bounce_kind, status):
     """Only a nonexistent mailbox is a hard bounce. Full mailboxes, policy rejections and delays are soft."""
-    assert parse_bounce_report(dsn(group)) == BounceReport(
-        bounce_kind, status, (), (NOTICE,), b"Action: failed" in dsn(group)
+    assert parse_bounce_report(dsn(recipient_fields)) == BounceReport(
+        bounce_kind,
+        status,
+        tokens=(),
+        notices=(NOTICE,),
+        has_failed=b"Action: failed" in dsn(recipient_fields),
     )
 
 
@@ -105,7 +109,7 @@ def test_bounce_is_hard_only_if_it_is_hard_for_every_recipient():
 @pytest.mark.parametrize("address", [f"bounces+{TOKEN}@t.example", f"Bounces+{TOKEN.upper()}@t.example"])
 def test_token_in_the_envelope_sender_identifies_the_notice_case_insensitively(address):
     report = parse_bounce_report(dsn(recipient_status(), to=address, back=False))
-    assert report == BounceReport(Said.HARD, "5.1.1", (TOKEN,), (), has_failed=True)
+    assert report == BounceReport(Said.HARD, "5.1.1", tokens=(TOKEN,), notices=(), has_failed=True)
     assert SIGNER.read_bounce(report.tokens[0]) == NOTICE
 
 
@@ -126,7 +130,7 @@ def test_base64_encoded_delivery_status_is_decoded():
     encoded = b"Content-Transfer-Encoding: base64\r\n\r\n" + base64.encodebytes(fields)
     encoded_report = head + b"Content-Type: message/delivery-status\r\n" + encoded + b"\r\n--" + tail
     assert parse_bounce_report(encoded_report) == BounceReport(
-        Said.HARD, "5.1.1", (), (NOTICE,), has_failed=True
+        Said.HARD, "5.1.1", tokens=(), notices=(NOTICE,), has_failed=True
     )
 
 
@@ -298,4 +302,6 @@ def test_reply_or_auto_reply_is_not_a_bounce(headers):
 
 def test_a_report_without_recipients_is_read_as_plain_text():
     """The sender and subject still show that the mail was not delivered."""
-    assert parse_bounce_report(dsn()) == BounceReport(Said.SOFT, "", (), (NOTICE,), has_failed=True)
+    assert parse_bounce_report(dsn()) == BounceReport(
+        Said.SOFT, "", tokens=(), notices=(NOTICE,), has_failed=True
+    )

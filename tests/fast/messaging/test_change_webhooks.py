@@ -84,9 +84,11 @@ async def deliver_webhooks(platform):
     )
 
     async def is_done():
-        actions = await platform.notification_settings.actions((await platform.notices.progress()).seq, 1)
+        actions = await platform.notification_settings.actions(
+            after_seq=(await platform.notices.progress()).seq, limit=1
+        )
         is_planned = await platform.notices.position(0) == (await platform.ledger.head(0)).next_seq - 1
-        notices = await platform.notices.search(NoticeFilter(channel="webhook"), None, 1_000)
+        notices = await platform.notices.search(NoticeFilter(channel="webhook"), before=None, limit=1_000)
         return is_planned and not actions and all(row.status is NoticeStatus.ACCEPTED for row in notices)
 
     await service.start()
@@ -216,11 +218,11 @@ async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed
         endpoint_id = await subscribe(platform)
         registration, payment = await register_and_pay_online(platform, provider, event)
         await notify_and_wait(platform, payment, lambda value: value.stage == "paid" and value.looked_ms)
-        page = provider.page_of(payment)
-        page.orders["theirs"] = RefundOrder(
+        checkout = provider.page_of(payment)
+        checkout.orders["theirs"] = RefundOrder(
             "theirs", attempt=1, payment=payment, reference="", amount_minor=700, currency="EUR"
         )
-        page.refunds["theirs"] = ProviderRefund("theirs", RefundState.DONE)
+        checkout.refunds["theirs"] = ProviderRefund("theirs", RefundState.DONE)
         refund = await refund_payment(platform, registration, payment, 700)
         await notify_and_wait(
             platform, payment, lambda value: len(value.refunds) == 2 and not value.refunds_unread
@@ -248,12 +250,12 @@ async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webh
     async with online_shop() as (platform, provider, event):
         endpoint_id = await subscribe(platform)
         registration, payment = await register_and_pay_online(platform, provider, event)
-        page, crashes = provider.page_of(payment), crash_once_after_queueing(platform)
+        checkout, crashes = provider.page_of(payment), crash_once_after_queueing(platform)
         advance_clock(platform, 10)
         for withdrawn_minor in (100, 0):
-            page.disputed, page.withdrawn_minor = True, withdrawn_minor
+            checkout.disputed, checkout.withdrawn_minor = True, withdrawn_minor
             await notify_and_wait(
-                platform, payment, lambda value: value.announced_dispute == (True, page.withdrawn_minor)
+                platform, payment, lambda value: value.announced_dispute == (True, checkout.withdrawn_minor)
             )
         bodies = (await deliver_webhooks(platform))[endpoint_id]
         assert crashes
@@ -296,10 +298,12 @@ async def test_a_visit_is_reported_as_a_change_of_its_pass():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         endpoint_id = await subscribe(platform, ["card.changed"])
-        series, sale = await create_pass_sale(platform)
-        link = await buy_pass(platform, sale, begin=True)
+        series, pass_event = await create_pass_sale(platform)
+        link = await buy_pass(platform, pass_event, begin=True)
         assert (await book(platform, link, (await dates(platform, series))[0]["event"])).is_success
-        assert [body["data"]["event"] for body in (await deliver_webhooks(platform))[endpoint_id]] == [sale]
+        assert [body["data"]["event"] for body in (await deliver_webhooks(platform))[endpoint_id]] == [
+            pass_event
+        ]
 
 
 async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
@@ -317,4 +321,4 @@ async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
         await platform.notification_settings.put_endpoint(Endpoint("ep_1", "acme", body["url"], CHANGE_KINDS))
         await create_weekly_series(platform)
         assert await deliver_webhooks(platform) == {}
-        assert await platform.notification_settings.actions(0, 10) == []
+        assert await platform.notification_settings.actions(after_seq=0, limit=10) == []

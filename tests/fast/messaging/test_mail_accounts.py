@@ -12,6 +12,7 @@ import asyncio
 import base64
 from contextlib import closing, suppress
 from datetime import datetime
+from typing import NamedTuple
 
 import icalendar
 import msgspec
@@ -55,10 +56,17 @@ def _quick_polls(monkeypatch):
     monkeypatch.setattr(limits, "MAIL_BUDGET_POLL_MS", 100)
 
 
-def field_error(response) -> tuple[str, str]:
+class FieldError(NamedTuple):
+    """A validation error: the JSON pointer of the field, and what is wrong with it."""
+
+    field: str
+    fault: str
+
+
+def field_error(response) -> FieldError:
     assert response.status_code == 422, response.text
     (error,) = response.json()["errors"]
-    return error["field"], error["fault"]
+    return FieldError(error["field"], error["fault"])
 
 
 async def other_organizers_event(platform) -> str:
@@ -141,8 +149,12 @@ async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(
         await until(lambda: len(harness.sent()) == 2)
         response = await platform.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
         assert response.status_code == 204
-        assert [mail[1][0].partition("@")[0] for mail in harness.server.accepted] == ["cy", "ada", "me"]
-        assert {mail[0] for mail in harness.server.accepted} == {"box@pottery.example.org"}
+        assert [recipients[0].partition("@")[0] for _, recipients, *_ in harness.server.accepted] == [
+            "cy",
+            "ada",
+            "me",
+        ]
+        assert {sender for sender, *_ in harness.server.accepted} == {"box@pottery.example.org"}
         headers = {(mail["from"], mail["reply-to"]) for mail in harness.sent()}
         assert headers == {("Töpferei <box@pottery.example.org>", "Töpferei <hi@example.org>")}
         assert "sends no e-mails" not in (await platform.public.get(f"/e/{event}")).text
@@ -167,7 +179,7 @@ async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
         response = await harness.platform.organizer.post(
             "/v1/mail-account/tests", json={"to": "me@example.org"}
         )
-        assert field_error(response)[0] == "/sender"
+        assert field_error(response).field == "/sender"
 
 
 async def test_stored_password_is_not_reused_when_connection_settings_change(tmp_path):
@@ -182,9 +194,9 @@ async def test_stored_password_is_not_reused_when_connection_settings_change(tmp
             {"microsoft": APP},
             {"imap": {"host": "127.0.0.1", "port": harness.server.port}},
         ):
-            assert field_error(await harness.save(password="", **changes))[0] == "/password"
+            assert field_error(await harness.save(password="", **changes)).field == "/password"
         async with serving(MailServer()) as other:
-            assert field_error(await harness.save(password="", port=other.port))[0] == "/password"
+            assert field_error(await harness.save(password="", port=other.port)).field == "/password"
         assert (harness.server.connections, other.connections) == (connections, 0)
 
 
@@ -192,7 +204,7 @@ async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tm
     async with mail_account_harness(tmp_path, networks=()) as harness:
         platform = harness.platform
         for host in ("127.0.0.1", "alias.test"):
-            assert "may not connect" in field_error(await harness.save(host=host))[1]
+            assert "may not connect" in field_error(await harness.save(host=host)).fault
         stored = MailAccount(security=MailSecurity.STARTTLS, **harness.account | {"host": "alias.test"})
         inbox = msgspec.structs.replace(stored, imap=ImapServer(stored.host, stored.port, stored.security))
         assert (
@@ -311,14 +323,19 @@ async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp
         harness.server.answers["AUTH"] = "550 5.7.30 Basic authentication is not supported."
         assert "OAuth" in (await harness.save()).text
         assert field_error(await harness.save(microsoft=APP)) == ("/password", "Microsoft refused the app")
-        assert field_error(await harness.save(microsoft=APP | {"tenant": "../x"}))[0] == "/microsoft/tenant"
-        assert field_error(await harness.save(microsoft=APP | {"tenant": "\x03?"}))[0] == "/microsoft/tenant"
+        assert (
+            field_error(await harness.save(microsoft=APP | {"tenant": "../x"})).field == "/microsoft/tenant"
+        )
+        assert (
+            field_error(await harness.save(microsoft=APP | {"tenant": "\x03?"})).field == "/microsoft/tenant"
+        )
         assert (
             "this mailbox"
-            in field_error(await harness.save(microsoft=APP, password=SECRET, username="other"))[1]
+            in field_error(await harness.save(microsoft=APP, password=SECRET, username="other")).fault
         )
         saved = await harness.save(microsoft=APP, password=SECRET)
-        assert (saved.json()["microsoft"], SECRET in saved.text) == (APP, False)
+        assert saved.json()["microsoft"] == APP
+        assert SECRET not in saved.text
         event, requests = await harness.platform.open_event(**LARGE_CAPACITY), harness.microsoft.requests
         harness.server.closes = True
         await harness.invite(event, "ada@example.org", "bo@example.org")
@@ -454,9 +471,11 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
         await harness.until_invitations(event, sent=8, waiting=4)
         await platform.register(event, person("Ada"))
         await until(lambda: len(harness.sent()) == 9)
-        assert harness.server.accepted[-1][1] == ["ada@example.org"]
+        _, recipients, *_ = harness.server.accepted[-1]
+        assert recipients == ["ada@example.org"]
         page = await browser.open(f"/console/events/{event}/invitations")
-        assert ("The last e-mail leaves" in page, "Remind" in page) == (True, False)
+        assert "The last e-mail leaves" in page
+        assert "Remind" not in page
         path = f"/v1/events/{event}/messages"
         sent = await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": SEND_NOW})
         message = sent.json()["message"]["id"]
@@ -510,11 +529,14 @@ async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(
 
         await until(is_deferred)
         page = await browser.open("/console/mail-account")
-        assert ("not accepted 1 e-mail yet" in page, "Mail works" in page) == (True, False)
+        assert "not accepted 1 e-mail yet" in page
+        assert "Mail works" not in page
         assert "sending limit" in await browser.send({"action": "test"})
         harness.server.answers.clear()
         assert "Mail works" in await browser.send({"action": "test"})
-        await until(lambda: ["ada@example.org"] in [mail[1] for mail in harness.server.accepted])
+        await until(
+            lambda: ["ada@example.org"] in [recipients for _, recipients, *_ in harness.server.accepted]
+        )
 
 
 async def test_a_repaired_account_is_not_called_failing():

@@ -1,9 +1,8 @@
 """Tests for the API with which organizers customize mail templates: validating, saving, previewing,
 test-sending and deleting.
 
-The platform runs in memory, and its sample event is called "Party". No mail is sent: a test mail is queued as
-an encrypted task for the notification service, and `notification_settings.actions(0, 10)` lists the first ten
-tasks.
+The platform runs in memory, and its sample event is called "Party". No mail is sent: a test mail is only
+queued, as an encrypted task (action) for the notification service.
 """
 
 from __future__ import annotations
@@ -113,7 +112,7 @@ async def test_invalid_template_is_rejected_by_save_preview_and_test_send(
         assert fault in error["fault"]
         assert error["remedy"]
     assert (await platform.organizer.get("/v1/templates")).json()["items"] == []
-    assert await platform.notification_settings.actions(0, 10) == []
+    assert await platform.notification_settings.actions(after_seq=0, limit=10) == []
 
 
 async def test_unknown_kind_or_invalid_locale_is_rejected(platform: Platform):
@@ -154,7 +153,7 @@ async def test_a_test_mail_goes_to_the_domains_ascii_form(platform: Platform):
         f"{TEMPLATE_PATH}/test", json=TEMPLATE | {"to": "Me <me@straße.de>"}
     )
     assert response.status_code in (200, 202)
-    [action] = await platform.notification_settings.actions(0, 10)
+    [action] = await platform.notification_settings.actions(after_seq=0, limit=10)
     payload = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
     to, _ = msgspec.msgpack.decode(payload, type=tuple[str, bytes])
     assert to == "me@xn--strae-oqa.de"
@@ -170,7 +169,7 @@ async def test_sample_mail_is_queued_once_and_stored_encrypted(platform: Platfor
         for _ in range(2)
     ]
     assert [response.json()["order"] for response in responses] == [1, 1]
-    [action] = await platform.notification_settings.actions(0, 10)
+    [action] = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert action.kind is AdminActionKind.DIRECT_MAIL
     assert b"example.org" not in action.payload
     payload = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")

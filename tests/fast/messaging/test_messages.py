@@ -1,8 +1,8 @@
 """End-to-end tests for messages that an organizer mails to an event's attendees.
 
 A background job queues a message's text, and then batches ("portions") of its recipients, as actions for the
-notification service. The harness has an event with three seats, and `harness.write()` creates a message
-through the API. With `sending=False`, the notification service is not started.
+notification service. The harness has an event with three seats.
+With `sending=False`, the notification service is not started.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.usefixtures("frequent_polls")
 
 
 async def _has_queued_actions(harness: MessageHarness, actions: int) -> bool:
-    return len(await harness.platform.notification_settings.actions(0, 9)) >= actions
+    return len(await harness.platform.notification_settings.actions(after_seq=0, limit=9)) >= actions
 
 
 async def _has_delivered_mail(harness: MessageHarness) -> bool:
@@ -107,18 +107,18 @@ async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
     async with message_harness() as harness:
         await harness.register("Ada")
-        before = {"when": "before_start", "hours": 48}
-        created = await harness.write(send=before)
+        schedule = {"when": "before_start", "hours": 48}
+        created = await harness.write(send=schedule)
         assert created["message"]["sends_at"] == "2031-04-29T08:00:00.000Z"
-        later = await harness.write(send={"when": "after_end", "hours": 1})
+        follow_up = await harness.write(send={"when": "after_end", "hours": 1})
         path = f"/v1/events/{harness.event}"
         tomorrow = (datetime.now(UTC) + timedelta(days=1)).date().isoformat()
-        moved = {"starts_at": f"{tomorrow}T22:00", "ends_at": f"{tomorrow}T23:00"}
-        assert (await harness.platform.organizer.patch(path, json=moved)).status_code == 200
+        new_times = {"starts_at": f"{tomorrow}T22:00", "ends_at": f"{tomorrow}T23:00"}
+        assert (await harness.platform.organizer.patch(path, json=new_times)).status_code == 200
         assert (await harness.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 1
         assert harness.received_texts().keys() == {"ada"}
         await harness.platform.organizer.post(f"{path}/cancel")
-        result = await harness.wait_until_ended(later["message"]["id"])
+        result = await harness.wait_until_ended(follow_up["message"]["id"])
         assert (result["message"]["status"], result["message"]["reason"]) == ("stopped", "cancelled")
         assert len(harness.received_texts()) == 1
 
@@ -212,7 +212,7 @@ async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organi
 )
 async def test_invalid_message_is_rejected_with_the_offending_field(body, field):
     async with message_harness(sending=False) as harness:
-        problem = await harness.write(422, **body)
+        problem = await harness.write(status=422, **body)
         assert [error["field"] for error in problem["errors"]] == [field]
 
 

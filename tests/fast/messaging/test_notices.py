@@ -30,8 +30,16 @@ async def platform():
         notices = [make_notice(seq) for seq in range(1, 5)] + [
             make_notice(5, channel="email", kind="confirmed")
         ]
-        await running.notices.record(0, 0, 6, Planned([*notices, make_notice(6, organizer="other")]))
-        claimed = {claim.notice.seq: claim for claim in await running.notices.claim(MS + 60_000, 100, 60_000)}
+        await running.notices.record(
+            partition=0,
+            after_seq=0,
+            upto_seq=6,
+            planned=Planned([*notices, make_notice(6, organizer="other")]),
+        )
+        claimed = {
+            claim.notice.seq: claim
+            for claim in await running.notices.claim(now_ms=MS + 60_000, limit=100, lease_ms=60_000)
+        }
         outcomes = {
             1: (NoticeStatus.ACCEPTED, Sent.ACCEPTED, 204, "", None),
             2: (NoticeStatus.REFUSED, Sent.REFUSED, 410, "gone for good", None),
@@ -112,7 +120,7 @@ async def test_cursor_pages_through_notices_and_is_bound_to_its_filter(platform)
 
 async def test_ping_notice_has_no_fact(platform):
     ping = replace(make_notice(1), id="ntc_" + "7" * 32, partition=ACTION_PARTITION, kind="ping")
-    await platform.notices.record(0, 6, 6, Planned([ping]))
+    await platform.notices.record(partition=0, after_seq=6, upto_seq=6, planned=Planned([ping]))
     body = (await platform.organizer.get(f"/v1/notices/{ping.id}")).json()
     assert (body["notice"]["fact"], body["notice"]["kind"]) == (None, "ping")
 
@@ -142,7 +150,7 @@ async def test_retried_replay_request_queues_one_admin_action(platform, body):
         await platform.organizer.post("/v1/notices/replays", json=body, headers=headers) for _ in "ab"
     ]
     assert [response.status_code for response in responses] == [200, 200]
-    (action,) = await platform.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert action.kind is AdminActionKind.REPLAY
     assert action.wanted.organizer == action.organizer == "acme"
     assert action.wanted.ids == tuple(body.get("ids", ()))
@@ -162,7 +170,7 @@ async def test_retried_replay_request_queues_one_admin_action(platform, body):
 async def test_replay_by_event_or_time_defaults_to_dead_notices(platform, body, statuses):
     """The default prevents accidentally resending everything."""
     assert (await platform.organizer.post("/v1/notices/replays", json=body)).status_code == 200
-    (action,) = await platform.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert {str(status) for status in action.wanted.statuses} == statuses
 
 
@@ -172,7 +180,7 @@ async def test_release_queues_an_action_to_send_or_drop_held_notices(platform, s
         "/v1/notices/releases", json={"endpoint": ENDPOINT, "send": send}
     )
     assert response.status_code == 200
-    (action,) = await platform.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert (action.kind, action.wanted.target) == (kind, ENDPOINT)
 
 
@@ -189,7 +197,7 @@ async def test_empty_or_invalid_selection_is_rejected_and_queues_nothing(platfor
         response = await platform.organizer.post(f"/v1/notices/{path}", json=body)
         assert response.status_code == 422
         assert response.json()["errors"][0]["field"] == field
-    assert await platform.notification_settings.actions(0, 10) == []
+    assert await platform.notification_settings.actions(after_seq=0, limit=10) == []
 
 
 async def test_read_only_key_cannot_replay_or_release(platform):

@@ -1,7 +1,7 @@
 """Tests for messages that announce an event to consenting attendees of earlier events.
 
 People consent through a form question of the kind `permission`, and their latest answer counts.
-`harness.event` is the new event, and `harness.write()` creates a message through the API.
+`harness.event` is the new event.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ async def test_only_other_events_with_a_consent_question_can_be_selected():
     async with message_harness(sending=False) as harness:
         without_consent_question = await harness.platform.open_event(slug="silent")
         for event_id in (without_consent_question, harness.event, "evt_" + "0" * 32):
-            refused = await harness.write(422, earlier=[event_id])
+            refused = await harness.write(status=422, earlier=[event_id])
             assert refused["errors"][0]["field"] == "/earlier/0"
             path = f"/v1/events/{harness.event}/earlier-people?events={event_id}"
             uncounted = await harness.platform.organizer.get(path)

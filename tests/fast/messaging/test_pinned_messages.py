@@ -1,8 +1,8 @@
 """Tests for organizers' messages that are pinned (also shown on their recipients' order pages), and for
 messages to all dates of a recurring event (series).
 
-The harness has an event with three seats, and `harness.write()` creates a message through the API. A guest
-holds a ticket of somebody else's order.
+The harness has an event with three seats.
+A guest holds a ticket of somebody else's order.
 """
 
 import pytest

@@ -38,13 +38,22 @@ async def platform_with_notice(name: str = "Ada"):
         event = await platform.open_event()
         created = (await platform.register(event, person(name))).json()
         registration = await platform.ledger.registration(created["registration"]["id"])
-        identity = notice_id(0, 1, registration.person, "email")
+        confirmation_id = notice_id(partition=0, seq=1, recipient=registration.person, channel="email")
         notice = Notice(
-            identity, "acme", event, 0, 1, "confirmed", registration.id, registration.person, "email",
-            registration.box.key_id, 1,
-        )  # fmt: skip
-        await platform.notices.record(0, 0, 1, Planned(notices=[notice]))
-        yield platform, created, identity
+            confirmation_id,
+            "acme",
+            event,
+            partition=0,
+            seq=1,
+            kind="confirmed",
+            registration=registration.id,
+            recipient=registration.person,
+            channel="email",
+            key_id=registration.box.key_id,
+            created_ms=1,
+        )
+        await platform.notices.record(partition=0, after_seq=0, upto_seq=1, planned=Planned(notices=[notice]))
+        yield platform, created, confirmation_id
 
 
 def bounce_report(notice: str, status: str = "5.1.1", raw: bytes | None = None) -> bytes:
@@ -122,15 +131,15 @@ OLD_SPELLING, NEW_SPELLING = "ada@strasse.de", "ada@xn--strae-oqa.de"
 async def test_unsubscribe_under_the_old_spelling_applies_but_a_bounce_does_not():
     """The bounce concerns a different mailbox, at strasse.de."""
     async with running_platform() as platform:
-        old, query = address_hash(platform, OLD_SPELLING), {"email": "ada@straße.de"}
+        old_hash, query = address_hash(platform, OLD_SPELLING), {"email": "ada@straße.de"}
         await platform.notification_settings.suppress(
             [
-                Suppression("acme", old, "reminder", Reason.UNSUBSCRIBE, created_ms=1),
-                Suppression("acme", old, "*", Reason.BOUNCE, created_ms=1),
+                Suppression("acme", old_hash, "reminder", Reason.UNSUBSCRIBE, created_ms=1),
+                Suppression("acme", old_hash, "*", Reason.BOUNCE, created_ms=1),
             ]
         )
         listed = (await platform.organizer.get("/v1/suppressions", params=query)).json()["items"]
-        assert [(item["address"], item["category"]) for item in listed] == [(old, "reminder")]
+        assert [(item["address"], item["category"]) for item in listed] == [(old_hash, "reminder")]
         added = await platform.organizer.post("/v1/suppressions", json=query)
         assert added.json()["address"] == address_hash(platform, NEW_SPELLING)
         deletion = await platform.organizer.delete("/v1/suppressions/ada@straße.de?category=reminder")
@@ -192,7 +201,8 @@ async def test_overlong_address_is_rejected_at_registration():
         response = await platform.register(event, person() | {"contact": contact})
         assert response.status_code == 422
         [error] = response.json()["errors"]
-        assert (error["field"], "254" in error["fault"] + error["remedy"]) == ("/contact/email", True)
+        assert error["field"] == "/contact/email"
+        assert "254" in error["fault"] + error["remedy"]
 
 
 @pytest.mark.parametrize(
@@ -210,7 +220,7 @@ async def test_rfc_8058_one_click_post_unsubscribes_idempotently(content, conten
         for _ in range(2):
             response = await platform.public.post(path, content=content, headers=headers)
             assert response.status_code == 200
-        [suppression] = await platform.notification_settings.suppressions("acme", None, 10)
+        [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
         assert (suppression.address, suppression.category, suppression.reason) == (
             address_hash(platform),
             "reminder",
@@ -225,7 +235,7 @@ async def test_get_and_head_never_unsubscribe():
             for method in ("GET", "HEAD"):
                 response = await platform.public.request(method, path + query)
                 assert response.status_code == 200
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 async def test_page_form_unsubscribes_and_resubscribes():
@@ -244,9 +254,9 @@ async def test_page_form_unsubscribes_and_resubscribes():
         after = (await platform.public.get(redirect.headers["location"])).text
         assert "You won’t get these any more." in after
         assert "Send me reminders" in after
-        assert len(await platform.notification_settings.suppressions("acme", None, 10)) == 1
+        assert len(await platform.notification_settings.suppressions("acme", after=None, limit=10)) == 1
         await platform.public.post(path, data=stop | {"choice": "receive"})
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 @pytest.mark.parametrize("data", [{}, {"category": "reminder"}, {"category": "x", "choice": "stop"}])
@@ -254,7 +264,7 @@ async def test_invalid_unsubscribe_form_is_rejected_and_changes_nothing(data):
     async with running_platform() as platform:
         path = f"/u/acme/reminder/{platform.signer.choice('acme', address_hash(platform), 'reminder')}"
         assert (await platform.public.post(path, data=data)).status_code == 422
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 async def test_token_is_valid_only_for_its_address_organizer_and_category():
@@ -272,7 +282,7 @@ async def test_token_is_valid_only_for_its_address_organizer_and_category():
             ):
                 assert response.status_code == 404
                 assert "text/html" in response.headers["content-type"]
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 async def test_order_page_shows_mail_preferences_and_mails_a_link_to_change_them():
@@ -285,8 +295,8 @@ async def test_order_page_shows_mail_preferences_and_mails_a_link_to_change_them
             f"/r/{created['link']}/mail", data={"category": "reminder", "choice": "stop"}
         )
         assert "The e-mail is on its way." in (await platform.public.get(redirect.headers["location"])).text
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
-        [action] = await platform.notification_settings.actions(0, 10)
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
+        [action] = await platform.notification_settings.actions(after_seq=0, limit=10)
         assert action.kind is AdminActionKind.TICKETS
         assert action.wanted == NoticeFilter(event=created["registration"]["event"])
 
@@ -329,7 +339,7 @@ async def test_hard_bounce_suppresses_the_address():
             "/v1/bounces", content=bounce_report(notice), headers=RFC822_HEADERS
         )
         assert response.json() == {"notice": notice, "said": "hard", "status": "5.1.1", "suppressed": True}
-        [suppression] = await platform.notification_settings.suppressions("acme", None, 10)
+        [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
         assert (suppression.address, suppression.category, suppression.reason) == (
             address_hash(platform),
             "*",
@@ -367,7 +377,7 @@ async def test_bounce_suppresses_the_real_recipient_not_the_reported_address():
     async with platform_with_notice() as (platform, _, notice):
         raw = bounce_report(notice).replace(b"ada@example.org", b"victim@example.org")
         assert (await platform.organizer.post("/v1/bounces", content=raw)).json()["suppressed"] is True
-        [suppression] = await platform.notification_settings.suppressions("acme", None, 10)
+        [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
         assert suppression.address == address_hash(platform)
 
 
@@ -381,14 +391,14 @@ async def test_soft_bounce_does_not_suppress_the_address(status, bounce_kind):
             "status": status,
             "suppressed": False,
         }
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 async def test_spam_complaint_suppresses_the_address():
     async with platform_with_notice() as (platform, _, notice):
         response = await platform.organizer.post("/v1/bounces", content=bounce_report(notice, raw=arf()))
         assert response.json()["said"] == "complaint"
-        [suppression] = await platform.notification_settings.suppressions("acme", None, 10)
+        [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
         assert (suppression.address, suppression.category, suppression.reason) == (
             address_hash(platform),
             "*",
@@ -401,7 +411,7 @@ async def test_bounce_for_another_organizers_notice_returns_404():
         other = platform.client(await platform.new_key("write", organizer="other"))
         response = await other.post("/v1/bounces", content=bounce_report(notice))
         assert (response.status_code, response.json()["type"]) == (404, "urn:veltrix:problem:unknown_notice")
-        assert await platform.notification_settings.suppressions("acme", None, 10) == []
+        assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 async def test_bounce_for_an_erased_person_is_accepted_without_suppression():
@@ -445,7 +455,7 @@ async def test_removing_a_suppression_queues_an_action_to_clear_smtp_bounces(mon
         monkeypatch.setattr(platform.notices, "bounced", bounced)
         assert (await platform.organizer.get("/v1/bounces")).json() == {"items": [], "next_cursor": None}
         assert (await platform.organizer.delete("/v1/suppressions/ada@example.org")).status_code == 204
-        [action] = await platform.notification_settings.actions(0, 10)
+        [action] = await platform.notification_settings.actions(after_seq=0, limit=10)
         assert (action.kind, action.organizer, action.addresses) == (
             AdminActionKind.UNBOUNCE,
             "acme",

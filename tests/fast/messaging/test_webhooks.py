@@ -287,7 +287,7 @@ async def test_retried_ping_queues_one_action_and_returns_its_notice_id(platform
     responses = [
         await platform.organizer.post(f"/v1/endpoints/{endpoint}/ping", headers=headers) for _ in "ab"
     ]
-    (action,) = await platform.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert (action.kind, action.target, action.organizer) == (AdminActionKind.PING, endpoint, "acme")
     assert responses[0].json() == responses[1].json()
     assert responses[0].json()["notice"] == notice_id(ACTION_PARTITION, action.seq, endpoint, WEBHOOK)
@@ -297,7 +297,7 @@ async def test_enable_sets_the_flag_and_queues_an_admin_action(platform):
     endpoint = (await create_endpoint(platform))["endpoint"]["id"]
     await platform.organizer.patch(f"/v1/endpoints/{endpoint}", json={"enabled": False})
     assert (await platform.organizer.post(f"/v1/endpoints/{endpoint}/enable")).status_code == 200
-    (action,) = await platform.notification_settings.actions(0, 10)
+    (action,) = await platform.notification_settings.actions(after_seq=0, limit=10)
     assert (action.kind, action.target) == (AdminActionKind.ENABLE, endpoint)
     assert (await platform.notification_settings.endpoint(endpoint)).enabled
 

@@ -51,7 +51,7 @@ async def test_bank_details_are_sent_only_with_the_approval():
     assert "approved" in approved
 
 
-@pytest.mark.parametrize("payment", [None, PaymentTerms(online=OnlinePayment(30))])
+@pytest.mark.parametrize("payment", [None, PaymentTerms(online=OnlinePayment(minutes=30))])
 async def test_an_approval_is_sent_at_once(payment):
     """Unlike a buyer, an applicant is not on the payment page already."""
     harness, ada = await set_up_application(payment=payment)
@@ -85,7 +85,7 @@ async def test_mail_for_a_late_payment_says_that_there_is_no_ticket():
 
     A receipt alone would sound like a confirmation.
     """
-    harness, ada = await set_up_application(payment=PaymentTerms(online=OnlinePayment(30)))
+    harness, ada = await set_up_application(payment=PaymentTerms(online=OnlinePayment(minutes=30)))
     await harness.submit(Approve(ada.id), ada.event)
     harness.clock.ms += 8 * limits.DAY_MS
     await harness.submit(ExpireHold(ada.id, hold_number=1), ada.event)

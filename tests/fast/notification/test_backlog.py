@@ -52,8 +52,8 @@ async def test_held_notices_are_queried_only_if_some_may_exist(held: bool) -> No
         key_id="key_1",
         created_ms=NOW_MS,
     )
-    await notices.record(0, 0, 1, Planned([notice]))
+    await notices.record(partition=0, after_seq=0, upto_seq=1, planned=Planned([notice]))
     if held:
-        await notices.hold(0, 1)  # partition 0, up to sequence number 1
+        await notices.hold(partition=0, upto_seq=1)
     await BacklogGauges(notices, notices, ManualClock(), metrics).update(NOW_MS, None)
     assert (metrics.held, notices.held_queries) == (held, held)  # both counts are 1, or both are 0

@@ -70,10 +70,12 @@ async def test_all_mails_wait_while_the_account_is_at_fault(step, reply):
     provider = await create_mail_provider(step, lambda _: reply)
     await provider.register(4)
     await provider.wait(20, step_s=5 * 3600)
-    assert (await provider.statuses(), await provider.is_paused()) == ({"pending": 4}, True)
+    assert await provider.statuses() == {"pending": 4}
+    assert await provider.is_paused() is True
     provider.reply = lambda _: ""
     await provider.wait(3, step_s=3600)
-    assert (await provider.statuses(), await provider.is_paused()) == ({"accepted": 4}, False)
+    assert await provider.statuses() == {"accepted": 4}
+    assert await provider.is_paused() is False
 
 
 @both_steps
@@ -82,7 +84,8 @@ async def test_single_rejections_refuse_those_mails_without_pausing_the_account(
     provider = await create_mail_provider(step, lambda number: reply if number % 2 else "")
     await provider.register(9)
     await provider.wait(3, step_s=150)
-    assert (await provider.statuses(), await provider.is_paused()) == ({"accepted": 5, "refused": 4}, False)
+    assert await provider.statuses() == {"accepted": 5, "refused": 4}
+    assert await provider.is_paused() is False
 
 
 async def test_a_limit_that_is_reached_twice_within_seconds_loses_no_mail():
@@ -102,7 +105,8 @@ async def test_lone_rejected_mail_is_retried_for_a_day_and_then_refused():
     provider = await create_mail_provider("content", lambda _: "554 5.2.0 no")
     await provider.register(1)
     await provider.wait(6 * 24, step_s=600)
-    assert (await provider.statuses(), await provider.is_paused()) == ({"pending": 1}, False)
+    assert await provider.statuses() == {"pending": 1}
+    assert await provider.is_paused() is False
     await provider.wait(6, step_s=3600)
     assert await provider.statuses() == {"refused": 1}
 
@@ -112,7 +116,8 @@ async def test_consecutive_bad_addresses_do_not_pause_the_account_permanently():
     for count in (3, 1, 1, 1):
         await provider.register(count)
         await provider.wait(12, step_s=600)
-    assert (await provider.statuses(), await provider.is_paused()) == ({"accepted": 3, "refused": 3}, False)
+    assert await provider.statuses() == {"accepted": 3, "refused": 3}
+    assert await provider.is_paused() is False
 
 
 @pytest.mark.parametrize("processes", [1, 2])

@@ -41,15 +41,15 @@ async def test_each_breaker_transition_is_logged_once_across_workers():
     with captured() as lines:
         for _ in range(limits.BREAKER_FAILURES):
             for breakers in workers:
-                breakers.record(webhook, DOWN, 0.1)
+                breakers.record(webhook, DOWN, seconds=0.1)
         for breakers in workers:
             await breakers.flush()
         assert breaker_log_lines(lines) == [("warning", "breaker_opened", "connection refused")]
         for _ in range(2):
             for breakers in workers:
-                breakers.record(webhook, OK, 0.1)
+                breakers.record(webhook, OK, seconds=0.1)
                 await breakers.flush()
-        workers[1].record(webhook, GONE, 0.1)
+        workers[1].record(webhook, GONE, seconds=0.1)
         await workers[1].flush()
     assert breaker_log_lines(lines)[1:] == [
         ("info", "breaker_closed", ""),
@@ -58,14 +58,14 @@ async def test_each_breaker_transition_is_logged_once_across_workers():
 
 
 class InterleavingNotices(MemoryNotices):
-    """A notice store that calls `meanwhile` once during the next write of a target."""
+    """A notice store that calls `during_write` once during the next write of a target."""
 
     meanwhile: Callable[[], None] | None = None
 
     async def change_target(self, target: Target) -> bool:
-        meanwhile, self.meanwhile = self.meanwhile, None
-        if meanwhile is not None:
-            meanwhile()
+        callback, self.meanwhile = self.meanwhile, None
+        if callback is not None:
+            callback()
         return await super().change_target(target)
 
 
@@ -73,8 +73,8 @@ async def test_attempt_recorded_during_a_flush_is_stored_by_the_next_flush():
     webhook = await create_webhook_notice()
     store = InterleavingNotices()
     breakers = CircuitBreakers(store, store, ManualClock())
-    store.meanwhile = lambda: breakers.record(webhook, GONE, 0.1)
-    breakers.record(webhook, DOWN, 0.1)
+    store.meanwhile = lambda: breakers.record(webhook, GONE, seconds=0.1)
+    breakers.record(webhook, DOWN, seconds=0.1)
     await breakers.flush()
     await breakers.flush()
     [target] = await store.targets()

@@ -25,7 +25,7 @@ def send_times_ms(budget: MailBudget, priority: Priority, gaps_ms: list[int]) ->
     """Return the send times of mails that are each sent as soon as the budget allows."""
     usage, times_ms, now_ms = [], [], 0
     for gap_ms in gaps_ms:
-        now_ms = budget.due_ms(usage, priority, now_ms + gap_ms)
+        now_ms = budget.due_ms(usage, priority, now_ms=now_ms + gap_ms)
         usage = compacted([*usage, (now_ms, 1)], now_ms)
         times_ms.append(now_ms)
     return times_ms
@@ -52,8 +52,8 @@ def test_no_sliding_window_exceeds_its_limit(period_limits, gaps_ms):
 )
 def test_forecast_matches_the_actual_send_time_within_two_percent(budget):
     """The forecast is for the last of 620 mails, which has 619 ahead of it."""
-    assert budget.due_ms([], Priority.BULK, 0, 619) == pytest.approx(
-        send_times_ms(budget, Priority.BULK, [0] * 620)[-1], 0.02
+    assert budget.due_ms([], Priority.BULK, now_ms=0, ahead=619) == pytest.approx(
+        send_times_ms(budget, Priority.BULK, [0] * 620)[-1], rel=0.02
     )
 
 
@@ -63,7 +63,7 @@ async def test_processes_share_the_budget_and_use_all_of_it():
     They must not claim the whole queue again whenever one more mail may be sent. A mail's `fence` counter
     rises by two for each finished claim.
     """
-    provider = await create_mail_provider("RCPT", lambda _: "", 2, budget=MailBudget(per_minute=5))
+    provider = await create_mail_provider("RCPT", lambda _: "", processes=2, budget=MailBudget(per_minute=5))
     await provider.register(100)
     await provider.wait(20 * 35, step_s=2)
     assert await provider.statuses() == {"accepted": 100}
@@ -82,5 +82,5 @@ async def test_unsent_mails_use_no_budget():
 
 
 def test_future_usage_after_a_clock_correction_blocks_for_only_one_period():
-    usage = compacted([(100 * DAY_MS, 5)], 0)
-    assert MailBudget(per_minute=5).due_ms(usage, Priority.TICKET, 0) < 70_000
+    usage = compacted([(100 * DAY_MS, 5)], now_ms=0)
+    assert MailBudget(per_minute=5).due_ms(usage, Priority.TICKET, now_ms=0) < 70_000

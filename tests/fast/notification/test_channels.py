@@ -104,5 +104,5 @@ async def test_a_new_channel_has_retries_and_a_circuit_breaker():
         harness.clock.ms += round(limits.BREAKER_PAUSE_MAX_S * 1000)
         await process.dispatch()
     assert len(gateway.sent) == people
-    sms_notices = await store.search(NoticeFilter(channel="sms"), None, 100)
+    sms_notices = await store.search(NoticeFilter(channel="sms"), before=None, limit=100)
     assert {state.status for state in sms_notices} == {NoticeStatus.ACCEPTED}

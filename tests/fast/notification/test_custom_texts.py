@@ -26,8 +26,11 @@ from veltrix.domain import limits
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.formats import language_of
-from veltrix.notification.mail.custom_text_language import TemplateFault, compile_template
-from veltrix.notification.mail.custom_text_language import render_custom_template as said
+from veltrix.notification.mail.custom_text_language import (
+    TemplateFault,
+    compile_template,
+    render_custom_template,
+)
 from veltrix.notification.mail.custom_texts import TEMPLATE_VOCABULARY, CustomText, CustomTextCache, samples
 from veltrix.notification.mail.messages import MessageTexts, message_text
 from veltrix.notification.mail.mime import blank
@@ -234,13 +237,13 @@ def test_filtering_a_long_literal_counts_as_many_steps():
 def test_largest_accepted_template_stays_within_the_output_limit():
     loops = "{% for a in range(100) %}" + "y" * 1_900 + "{% endfor %}"
     largest_template = compile_template("text", loops, TEMPLATE_VOCABULARY, html=False)
-    text = said("text", largest_template, {})
+    text = render_custom_template("text", largest_template, {})
     assert len(text) == 190_000 <= limits.TEMPLATE_OUTPUT_MAX_CHARS
     with pytest.raises(TemplateFault, match="template_long"):
         compile_template("text", loops.replace("(100)", "(110)"), TEMPLATE_VOCABULARY, html=False)
     values = dict.fromkeys(TEMPLATE_VOCABULARY.common, "v" * limits.TEXT_MAX_CHARS)
     repeated_title = compile_template("html", "{{ title|title }}" * 300, TEMPLATE_VOCABULARY, html=True)
-    assert len(said("html", repeated_title, values)) <= limits.TEMPLATE_OUTPUT_MAX_CHARS
+    assert len(render_custom_template("html", repeated_title, values)) <= limits.TEMPLATE_OUTPUT_MAX_CHARS
 
 
 def test_custom_template_is_rendered_once_for_all_recipients():
@@ -271,7 +274,9 @@ def test_header_folding_keeps_spaces_in_subject_and_sender_name(prefix_length):
     subject = f"{prefix}Töpferkurs für Anfänger im März"
     name = "Töpferei für große und kleine Anfänger in Köln"
     previews = TemplatePreviews(replace(SENDER, name=name), TEXTS)
-    raw = previews.letter(Letter(subject, "Text", "<p>Text</p>", "de"), "ada@example.org", "ltr_1", 0)
+    raw = previews.letter(
+        Letter(subject, "Text", "<p>Text</p>", "de"), "ada@example.org", "ltr_1", created_ms=0
+    )
     assert BytesParser(policy=policy.default).parsebytes(raw)["subject"] == subject
     sender = str(make_header(decode_header(BytesParser().parsebytes(raw)["from"])))
     assert sender.startswith(f"{name} <")
@@ -283,7 +288,7 @@ def test_unclosed_comment_is_literal_text():
     template = compile_template(
         "text", "{# note #}Plan {#plan} {{ title }} {#end}", TEMPLATE_VOCABULARY, html=False
     )
-    assert said("text", template, {"title": "A"}) == "Plan {#plan} A {#end}"
+    assert render_custom_template("text", template, {"title": "A"}) == "Plan {#plan} A {#end}"
 
 
 @pytest.mark.parametrize("kind", ["reminder", "message"])

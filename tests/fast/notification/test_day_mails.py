@@ -3,7 +3,7 @@
 `NotificationHarness` runs real commands in memory. By default, Ada registers for a four-day course at €100,
 so each day is worth €25; `_minor` amounts are cents. When a day is cancelled with a refund, a background job
 submits `RefundDay` for each registration, which these tests do directly. `addon_to=()` makes a ticket type an
-add-on to any ticket.
+add-on to any ticket. A registration's `seats` are its tickets, and `Move` changes a ticket's type or slot.
 """
 
 from __future__ import annotations
@@ -84,11 +84,11 @@ async def create_course(offsets=(10, 17, 24, 31), **changes):
 
 async def new_mails(harness):
     """Send pending mails, and return the recipient, subject, text and calendar entries of each."""
-    known = len(harness.mails())
+    sent_before = len(harness.mails())
     await harness.publish()
     await harness.new_process().run()
     mails = []
-    for mail in harness.mails()[known:]:
+    for mail in harness.mails()[sent_before:]:
         message = email.message_from_bytes(mail.content, policy=email.policy.default)
         files = [icalendar.Calendar.from_ical(part.get_content()) for part in message.iter_attachments()]
         entries = [entry for file in files for entry in file.events]
@@ -102,7 +102,12 @@ async def run_reminders_until(harness, event, until_day):
     sent = []
     while harness.clock.ms < NOW_MS + until_day * 24 * HOUR_MS:
         harness.clock.ms += HOUR_MS
-        if any(due.remind for due in await harness.ledger.due(0, harness.clock.ms, 9, reminders=True)):
+        if any(
+            due.remind
+            for due in await harness.ledger.due(
+                partition=0, before_ms=harness.clock.ms, limit=9, reminders=True
+            )
+        ):
             await harness.submit(Remind(), event, actor=Actor.SYSTEM)
             today = datetime.fromtimestamp(harness.clock.ms / 1000, UTC).date()
             for *_, (entry,) in await new_mails(harness):
@@ -137,7 +142,7 @@ async def test_reminders_follow_the_days():
     await harness.submit(CancelDay("day-2"), event)
     await harness.submit(MoveDay("day-3", *evening_times(33)), event)
     await new_mails(harness)
-    assert await run_reminders_until(harness, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
+    assert await run_reminders_until(harness, event, until_day=35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
 
 
 async def test_missed_reminder_is_skipped_and_later_ones_are_sent():
@@ -145,7 +150,7 @@ async def test_missed_reminder_is_skipped_and_later_ones_are_sent():
     await harness.register(event)
     await new_mails(harness)
     harness.clock.ms += 12 * 24 * HOUR_MS
-    assert await run_reminders_until(harness, event, 18) == [(16, 17)]
+    assert await run_reminders_until(harness, event, until_day=18) == [(16, 17)]
 
 
 async def test_day_cancellation_is_mailed_only_to_tickets_on_its_check_in_list():
@@ -202,7 +207,7 @@ async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
     """The approval changes Ada's position in the order of arrival before the mails about the move are
     planned.
     """
-    harness, event = await create_course(needs_approval=True, waitlist=Waitlist(5))
+    harness, event = await create_course(needs_approval=True, waitlist=Waitlist(size=5))
     for number in range(9):
         await harness.submit(Approve((await harness.register(event, f"Pupil{number}")).id), event)
     ada = await harness.register(event)
@@ -289,21 +294,23 @@ async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(
 
 
 @pytest.mark.parametrize("paid_minor", [10_000, 7_000, 5_000])
-@pytest.mark.parametrize("steps", [HALF_REFUND_POLICY, ()])
-@pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])
-async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_same(moves, steps, paid_minor):
-    harness, event = await create_course(payment=PAY_AT_DOOR, refund_steps=steps, returning=True)
+@pytest.mark.parametrize("refund_steps", [HALF_REFUND_POLICY, ()])
+@pytest.mark.parametrize("new_ticket_types", [("cheap",), ("free",), ("free", "cheap")])
+async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_same(
+    new_ticket_types, refund_steps, paid_minor
+):
+    harness, event = await create_course(payment=PAY_AT_DOOR, refund_steps=refund_steps, returning=True)
     ada, bo = await harness.register(event, "Ada"), await harness.register(event, "Bo")
     for registration, name in (ada, "Ada"), (bo, "Bo"):
         await harness.submit(RecordPayment(registration.id, person_of(name), paid_minor), event)
     await refund_day(harness, event, "day-2", ada)
     view, sums = await harness.view(event), []
     for registration in ada, bo:
-        for category in moves:
-            move = Move(registration.id, registration.seats[0].number, category)
+        for ticket_type in new_ticket_types:
+            move = Move(registration.id, registration.seats[0].number, ticket_type)
             await harness.submit(move, event, actor=Actor.REGISTRANT)
         await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-        assert latest_version(harness, registration).seats[0].category == moves[-1]
+        assert latest_version(harness, registration).seats[0].category == new_ticket_types[-1]
         statement = statement_of(view, latest_version(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
@@ -344,8 +351,8 @@ async def test_day_refund_still_applies_after_changing_ticket_type():
     harness, event = await create_course(payment=PAY_AT_DOOR)
     ada = await harness.register(event)
     await refund_day(harness, event, "day-2", ada)
-    for category in "free", "std":
-        await harness.submit(Move(ada.id, ada.seats[0].number, category), event)
+    for ticket_type in "free", "std":
+        await harness.submit(Move(ada.id, ada.seats[0].number, ticket_type), event)
     assert latest_version(harness, ada).seats[0].price_minor == 7_500
 
 
@@ -438,7 +445,8 @@ async def test_mails_about_several_days_explain_their_calendar_files(count, inst
     ((*_, body, added),) = await new_mails(harness)
     assert f"To add the dates to your calendar, {instruction}" in body
     await harness.submit(MoveDay("day-2", *evening_times(40)), event)
-    assert "calendar" not in (await new_mails(harness))[0][2]
+    (_, _, body, _), *_ = await new_mails(harness)
+    assert "calendar" not in body
     await harness.submit(Cancel(registration.id), event)
     ((*_, body, removed),) = await new_mails(harness)
     assert f"your calendar, {instruction}" in body
@@ -447,14 +455,15 @@ async def test_mails_about_several_days_explain_their_calendar_files(count, inst
 
 
 async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
+    """Tickets 1 and 2 are Ada's and Bo's, and 3 is Ada's shift. "bar/1" is the first slot at the bar."""
     harness, event = await create_course()
     spec = (await harness.ledger.event(event)).event.spec
-    kinds = (
+    ticket_types = (
         TicketType("crew", text("Crew"), ("all",), valid_days=()),
         TicketType("shift", text("Shift"), ("all",), addon_to=()),
     )
 
-    async def set_programme(time="18:00", **row):
+    async def set_programme(time="18:00", **slot_options):
         shifts = SlotRow(
             "bar",
             minutes=30,
@@ -463,10 +472,10 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
             categories=("shift",),
             place=text("Tent"),
             day="day-2",
-            **row,
+            **slot_options,
         )
         item = ProgrammeItem(time, text("Bar"), slots=shifts)
-        changed = replace(spec, categories=spec.categories + kinds, programme=(item,))
+        changed = replace(spec, categories=spec.categories + ticket_types, programme=(item,))
         await harness.submit(
             ChangeEvent(changed, (await harness.ledger.event(event)).event.version), event, actor=Actor.SYSTEM
         )
@@ -483,7 +492,7 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
     await set_programme("18:10")
     ((name, subject, _, (moved,)),) = await new_mails(harness)
     assert (name, subject.partition(":")[0]) == ("Ada", "New time or place")
-    assert await run_reminders_until(harness, event, 17) == [(16, 17)]
+    assert await run_reminders_until(harness, event, until_day=17) == [(16, 17)]
     await set_programme("18:10", closed=(2,))
     await harness.submit(Cancel(ada.id, seat=3), event, actor=Actor.SYSTEM)
     ((_, _, body, (ended,)),) = await new_mails(harness)
@@ -499,7 +508,7 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
     """Bo's slots belong to different tickets, so they do not count as overlapping."""
     harness, event = await create_course((10, 17))
     spec = (await harness.view(event)).spec
-    categories = (*spec.categories, TicketType("talk", text("Talk"), ("all",), addon_to=()))
+    ticket_types = (*spec.categories, TicketType("talk", text("Talk"), ("all",), addon_to=()))
 
     async def set_programme(**times):
         items = tuple(
@@ -510,14 +519,16 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
             )
             for key, time in times.items()
         )
-        changed = replace(spec, categories=categories, programme=items)
+        changed = replace(spec, categories=ticket_types, programme=items)
         await harness.submit(ChangeEvent(changed, (await harness.view(event)).version), event)
 
     await set_programme(art="18:00", maths="18:30")
-    for name, second in ("Ada", 0), ("Bo", 1):
+    for name, maths_ticket_index in ("Ada", 0), ("Bo", 1):
         order = await harness.register(event, name, "free", "free")
         await harness.submit(ChooseAddOn(order.id, order.seats[0].number, "talk", "art/1"), event)
-        await harness.submit(ChooseAddOn(order.id, order.seats[second].number, "talk", "maths/1"), event)
+        await harness.submit(
+            ChooseAddOn(order.id, order.seats[maths_ticket_index].number, "talk", "maths/1"), event
+        )
     await new_mails(harness)
     await set_programme(art="18:25", maths="18:30")
     bodies = {name: body for name, _, body, _ in await new_mails(harness)}
@@ -569,7 +580,7 @@ async def test_expired_waitlist_order_gets_one_mail_that_names_only_its_own_day(
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
     spec = event_spec(
-        time_zone="UTC", pools=(PoolSpec("all", capacity=1),), categories=tickets, waitlist=Waitlist(5)
+        time_zone="UTC", pools=(PoolSpec("all", capacity=1),), categories=tickets, waitlist=Waitlist(size=5)
     )
     event = await harness.event(
         spec.with_days(Day(f"day-{week}", *evening_times(7 * week)) for week in (1, 2, 3))

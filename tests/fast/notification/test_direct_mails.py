@@ -91,7 +91,9 @@ def test_changing_the_sender_rewrites_calendar_attachments(to_stored_format):
     text = "\n--=_veltrix_mixed\nContent-Type: text/calendar; x\n\nHello\n"
     letter = Letter("Subject", text, text, "en", "Ada", entries, Branding("Töpferei mailto: " * 5))
     queued, expected = (
-        TemplatePreviews(SENDER, TEXTS).letter(replace(letter, sender=sender), "ada@example.org", "ltr_1", 0)
+        TemplatePreviews(SENDER, TEXTS).letter(
+            replace(letter, sender=sender), "ada@example.org", "ltr_1", created_ms=0
+        )
         for sender in ("", "box@club.example")
     )
     sent = with_sender(Mail("ntc_1", "", "ada@example.org", to_stored_format(queued)), "box@club.example")

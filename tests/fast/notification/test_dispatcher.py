@@ -56,6 +56,12 @@ async def harness():
     return await NotificationHarness().begin()
 
 
+async def notice_status(harness, registration) -> NoticeStatus:
+    """Return the status of the registration's only notice."""
+    _, status, _, _ = await harness.only_notice(registration)
+    return status
+
+
 async def test_mail_is_sent_in_the_recipients_language_and_measured(harness):
     meters = RecordingMeters()
     event = await harness.event()
@@ -92,17 +98,17 @@ async def test_many_notices_are_sent_once_in_throttled_batches(harness):
     assert (await harness.notices.counts())[NoticeStatus.ACCEPTED] == 200
 
 
-@pytest.mark.parametrize("sent", [Sent.NOT_SENT, Sent.UNKNOWN])
-async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harness, sent):
+@pytest.mark.parametrize("outcome", [Sent.NOT_SENT, Sent.UNKNOWN])
+async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harness, outcome):
     meters = RecordingMeters()
-    harness.mailbox.script(sent)
+    harness.mailbox.script(outcome)
     event = await harness.event()
     ada = await harness.register(event)
     await harness.publish()
     process = harness.new_process(metrics=meters)
     await process.run()
     _, status, attempts, _ = await harness.only_notice(ada)
-    expected_status = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
+    expected_status = NoticeStatus.UNKNOWN if outcome is Sent.UNKNOWN else NoticeStatus.PENDING
     assert (status, attempts) == (expected_status, 1)
     harness.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
     await process.dispatch()
@@ -111,8 +117,8 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harne
     await process.dispatch()
     first, second = harness.mailbox.tries
     assert first == second
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
-    assert meters.outcomes == [str(sent), "accepted"]
+    assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
+    assert meters.outcomes == [str(outcome), "accepted"]
 
 
 async def test_refused_mail_is_not_retried(harness):
@@ -160,14 +166,15 @@ async def test_notice_is_reclaimed_after_its_lease_expires(harness):
     ada = await harness.register(await harness.event())
     await harness.publish()
     await harness.new_process().plan()
-    await harness.notices.claim(harness.clock.ms, 10, 60_000)
+    await harness.notices.claim(now_ms=harness.clock.ms, limit=10, lease_ms=60_000)
     process = harness.new_process()
     await process.dispatch()
     assert harness.mails() == []
     harness.clock.ms += 60_000
     await process.dispatch()
     assert len(harness.mails()) == 1
-    assert (await harness.only_notice(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
+    _, status, attempts, _ = await harness.only_notice(ada)
+    assert (status, attempts) == (NoticeStatus.ACCEPTED, 2)
 
 
 async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(harness):
@@ -175,10 +182,10 @@ async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(harness):
     await harness.publish()
     await harness.new_process().plan()
     for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
-        await harness.notices.claim(harness.clock.ms, 10, 1)
+        await harness.notices.claim(now_ms=harness.clock.ms, limit=10, lease_ms=1)
         harness.clock.ms += 1
     await harness.new_process().dispatch()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.DEAD
+    assert await notice_status(harness, ada) is NoticeStatus.DEAD
     assert harness.mails() == []
 
 
@@ -189,7 +196,7 @@ async def test_notice_to_an_erased_person_is_suppressed(harness):
     await process.plan()
     await harness.vault.destroy([ada.box.key_id])
     await process.dispatch()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
+    assert await notice_status(harness, ada) is NoticeStatus.SUPPRESSED
     assert harness.mails() == []
 
 
@@ -217,7 +224,7 @@ async def test_undecryptable_payload_fails_only_its_own_notice(harness):
     await process.plan()
     bad.box.sealed = b"\x01" + b"garbage" * 9
     await process.dispatch()
-    assert (await harness.only_notice(ada))[1] is (await harness.only_notice(bob))[1] is NoticeStatus.ACCEPTED
+    assert await notice_status(harness, ada) is await notice_status(harness, bob) is NoticeStatus.ACCEPTED
     _, status, _, detail = await harness.only_notice(bad)
     assert status is NoticeStatus.DEAD
     assert "does not open" in detail
@@ -245,12 +252,13 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(harness, 
     process.dispatcher.channels.senders["email"].renderer = FailingRenderer()
     with captured() as lines:
         await process.run()
-    assert (await harness.only_notice(ada))[1:] == (
+    _, status, attempts, detail = await harness.only_notice(ada)
+    assert (status, attempts, detail) == (
         NoticeStatus.DEAD,
         0,
         "no mail can be written: ZeroDivisionError",
     )
-    assert (await harness.only_notice(bob))[1] is NoticeStatus.ACCEPTED
+    assert await notice_status(harness, bob) is NoticeStatus.ACCEPTED
     assert "rendering_failed" in [line["message"] for line in lines]
 
 
@@ -316,7 +324,7 @@ async def test_pending_event_mail_is_suppressed_for_a_former_holder(harness):
 
 
 async def test_holder_is_notified_of_expiry_or_cancellation_whichever_came_first(harness):
-    event = await harness.event(event_spec(holds=Holds(900)))
+    event = await harness.event(event_spec(holds=Holds(ttl_s=900)))
     early = await harness.register(event, "Early")
     harness.clock.ms += 600_000
     late = await harness.register(event, "Late")
@@ -407,7 +415,7 @@ async def test_stop_waits_for_the_in_flight_mail(harness):
     await asyncio.sleep(0)
     harness.mailbox.release.set()
     await asyncio.wait_for(task, 5)
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
 
 
 async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(harness, monkeypatch):
@@ -438,7 +446,7 @@ async def test_a_channel_that_raises_leaves_the_outcome_unknown(harness):
     await harness.publish()
     with captured() as lines:
         await harness.new_process().run()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.UNKNOWN
+    assert await notice_status(harness, ada) is NoticeStatus.UNKNOWN
     assert "channel_failed" in [line["message"] for line in lines]
 
 
@@ -465,7 +473,7 @@ async def test_result_survives_a_store_failure_without_resending():
     with pytest.raises(Unavailable):
         await process.dispatcher.flush()
     await process.dispatch()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
     assert isinstance(harness.mailbox, MemoryMailbox)
     assert len(harness.mailbox.tries) == 1
 
@@ -477,10 +485,12 @@ async def test_missing_registration_or_unknown_kind_does_not_block_other_notices
     await harness.submit(CancelEvent(), event)
     await harness.publish()
     await harness.new_process().plan()
-    known = (await harness.notices.of_registration(bob.id))[0][0]
-    unknown_kind = replace(known, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
+    (bob_notice, *_), *_ = await harness.notices.of_registration(bob.id)
+    unknown_kind = replace(bob_notice, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
     position = harness.facts[-1].seq
-    await harness.notices.record(0, position, position, Planned([unknown_kind]))
+    await harness.notices.record(
+        partition=0, after_seq=position, upto_seq=position, planned=Planned([unknown_kind])
+    )
     read_registration = harness.ledger.registration
 
     async def without_ada(registration_id):
@@ -542,7 +552,7 @@ async def test_notices_are_requeued_during_a_ledger_outage(harness, monkeypatch)
     is_down = False
     harness.clock.ms += 60_000
     await process.dispatch()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
 
 
 async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(harness, monkeypatch):
@@ -550,7 +560,7 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(ha
     ada = await harness.register(event)
     await harness.publish()
     await harness.new_process().plan()
-    cut_off = harness.new_process()
+    isolated_process = harness.new_process()
 
     async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
@@ -559,12 +569,12 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(ha
         patch.setattr(harness.ledger, "facts", unavailable_facts)
         for _ in range(20):
             with pytest.raises(Unavailable):
-                await cut_off.dispatcher.step()
-            await cut_off.dispatcher.flush()
+                await isolated_process.dispatcher.step()
+            await isolated_process.dispatcher.flush()
             harness.clock.ms += round(limits.NOTICE_APART_MAX_S * 1000)
-    other = harness.new_process()
-    await other.dispatch()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    healthy_process = harness.new_process()
+    await healthy_process.dispatch()
+    assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
 
 
 async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(harness, monkeypatch):
@@ -575,36 +585,36 @@ async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(harness,
     ada = await harness.register(event)
     await harness.publish()
     await harness.new_process().plan()
-    cut_off, other = harness.new_process(), harness.new_process()
-    behind = NotificationHarness(clock=ManualClock(harness.clock.ms))
-    other.dispatcher.clock = SharedClock(behind.clock, behind.now_ms)
+    isolated_process, healthy_process = harness.new_process(), harness.new_process()
+    slow_clock_harness = NotificationHarness(clock=ManualClock(harness.clock.ms))
+    healthy_process.dispatcher.clock = SharedClock(slow_clock_harness.clock, slow_clock_harness.now_ms)
 
     async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
 
     for _ in range(120):
         harness.clock.ms += 1_000
-        behind.clock.ms = harness.clock.ms - 10_000
+        slow_clock_harness.clock.ms = harness.clock.ms - 10_000
         with monkeypatch.context() as patch, suppress(Unavailable):
             patch.setattr(harness.ledger, "facts", unavailable_facts)
-            await cut_off.dispatcher.step()
-        await cut_off.dispatcher.flush()
-        await other.dispatch()
-    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+            await isolated_process.dispatcher.step()
+        await isolated_process.dispatcher.flush()
+        await healthy_process.dispatch()
+    assert await notice_status(harness, ada) is NoticeStatus.ACCEPTED
 
 
 async def test_process_with_a_fast_clock_does_not_steal_leased_notices(harness):
     await harness.register(await harness.event())
     await harness.publish()
     await harness.new_process().plan()
-    assert len(await harness.notices.claim(harness.clock.ms, 10, 60_000)) == 1
-    ahead = harness.new_process()
-    ahead.dispatcher.clock = SharedClock(ManualClock(harness.clock.ms + 120_000), harness.now_ms)
-    await ahead.dispatch()
+    assert len(await harness.notices.claim(now_ms=harness.clock.ms, limit=10, lease_ms=60_000)) == 1
+    fast_clock_process = harness.new_process()
+    fast_clock_process.dispatcher.clock = SharedClock(ManualClock(harness.clock.ms + 120_000), harness.now_ms)
+    await fast_clock_process.dispatch()
     assert harness.mails() == []
     harness.clock.ms += 60_000
-    ahead.dispatcher.clock.local_clock.ms += 60_000
-    await ahead.dispatch()
+    fast_clock_process.dispatcher.clock.local_clock.ms += 60_000
+    await fast_clock_process.dispatch()
     assert len(harness.mails()) == 1
 
 
@@ -620,7 +630,8 @@ async def test_notice_counts_are_reported_once_per_gauge_interval(harness):
     harness.clock.ms += round(limits.NOTICE_GAUGE_S * 1000)
     await process.run()
     assert len(meters.counts) == 2
-    assert meters.counts[-1][0]["accepted"] == 1
+    by_status, _ = meters.counts[-1]
+    assert by_status["accepted"] == 1
 
 
 @given(data=st.data())
@@ -743,5 +754,5 @@ async def test_notice_to_a_person_without_an_address_is_suppressed(harness):
     process = harness.new_process()
     await process.plan()
     await process.dispatch()
-    assert (await harness.only_notice(guest))[1] is NoticeStatus.SUPPRESSED
+    assert await notice_status(harness, guest) is NoticeStatus.SUPPRESSED
     assert harness.mails() == []

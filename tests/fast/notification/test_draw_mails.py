@@ -50,7 +50,7 @@ from veltrix.ports.notification.settings import Reason, Suppression
 
 SECRET = "5e" * 32
 DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=protocol.commitment(SECRET, None))
-PAY_ONLINE = PaymentTerms(online=OnlinePayment(30))
+PAY_ONLINE = PaymentTerms(online=OnlinePayment(minutes=30))
 PAY_BY_TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14))
 
 
@@ -58,7 +58,7 @@ async def create_draw(**changes):
     """Return a test environment and the id of an event with a draw for one seat."""
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(limits.NEWEST_RULES))
-    spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(10), **changes})
+    spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(size=10), **changes})
     pools = tuple(PoolSpec(pool.key, capacity=1) for pool in spec.pools)
     return harness, await harness.event(replace(spec, pools=pools))
 
@@ -80,10 +80,10 @@ async def run_draw(harness, event_id):
 
 async def new_mails(harness):
     """Send pending mails, and return the subject and text of each."""
-    before = len(harness.mails())
+    sent_before = len(harness.mails())
     await harness.publish()
     await harness.new_process().run()
-    mails = [parse_mail(mail.content) for mail in harness.mails()[before:]]
+    mails = [parse_mail(mail.content) for mail in harness.mails()[sent_before:]]
     return [f"{mail.message['subject']}\n{mail.text}" for mail in mails]
 
 
@@ -121,7 +121,10 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
     ada, bo, cy = sorted(mails, key=lambda mail: mail.message["to"].addresses[0].addr_spec)
     assert address_of("Ada") in ada.message["to"]
     assert "once the new address is confirmed" in " ".join(ada.text.split()) and "/r/" not in ada.text
-    assert "?code=" in bo.text and f"?code={SIGNER.mail_code(entry.id, 3, person_of('Cy'))}" in cy.text
+    assert (
+        "?code=" in bo.text
+        and f"?code={SIGNER.mail_code(entry.id, holder=3, person=person_of('Cy'))}" in cy.text
+    )
 
 
 async def test_the_receipt_has_entry_id_and_commitment():
@@ -247,7 +250,7 @@ async def test_verified_entrants_get_mail_despite_a_manual_suppression_but_no_ot
         await enter_and_verify(harness, event_id, "Ada"),
         await enter_and_verify(harness, event_id, "Bob"),
     )
-    earlier, stores = len(await new_mails(harness)), stores_of(harness.notices)
+    sent_before, stores = len(await new_mails(harness)), stores_of(harness.notices)
     for name in "Ada", "Bob", "Cyd":
         address = AddressHashes.from_secret(SIGNER.secret).of("org_1", address_of(name))
         await stores.notification_settings.suppress([Suppression("org_1", address, "*", reason, NOW_MS)])
@@ -256,5 +259,5 @@ async def test_verified_entrants_get_mail_despite_a_manual_suppression_but_no_ot
     await run_draw(harness, event_id)
     await harness.publish()
     await harness.new_process(stores).run()
-    recipients = sorted(mail.recipient for mail in harness.mails()[earlier:])
+    recipients = sorted(mail.recipient for mail in harness.mails()[sent_before:])
     assert recipients == ([address_of("Ada"), address_of("Bob")] if reason is Reason.MANUAL else [])

@@ -23,13 +23,19 @@ from veltrix.ports.notification.settings import Reason, Suppression
 HASHES = AddressHashes.from_secret(SIGNER.secret)
 
 
+async def notice_status(harness, registration) -> NoticeStatus:
+    """Return the status of the registration's only notice."""
+    _, status, _, _ = await harness.only_notice(registration)
+    return status
+
+
 async def test_unknown_mailbox_suppresses_later_notices():
     async with mailing(MailServer(answers={"RCPT": "550 5.1.1 unknown"})) as (harness, process, _):
         event = await harness.event()
         ada = await harness.register(event)
         await harness.publish()
         await process.run()
-        assert (await harness.only_notice(ada))[1] is NoticeStatus.REFUSED
+        assert await notice_status(harness, ada) is NoticeStatus.REFUSED
         await harness.submit(Cancel(ada.id), event)
         await harness.publish()
         await process.run()
@@ -38,7 +44,8 @@ async def test_unknown_mailbox_suppresses_later_notices():
             (NoticeStatus.REFUSED, 1),
             (NoticeStatus.SUPPRESSED, 0),
         ]
-        assert "bounced" in rows[1][3]
+        *_, suppression_detail = rows[1]
+        assert "bounced" in suppression_detail
 
 
 @pytest.mark.parametrize("reply", ["552 5.2.2 full", "550 5.7.1 spam", "554 5.7.1 no"])
@@ -90,6 +97,6 @@ async def test_suppression_added_after_planning_still_applies():
             [Suppression("org_1", address, "*", Reason.MANUAL, harness.clock.ms)]
         )
         await process.dispatch()
-        assert (await harness.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
-        assert (await harness.only_notice(bob))[1] is NoticeStatus.ACCEPTED
-        assert [mail[1] for mail in server.accepted] == [["bob@example.org"]]
+        assert await notice_status(harness, ada) is NoticeStatus.SUPPRESSED
+        assert await notice_status(harness, bob) is NoticeStatus.ACCEPTED
+        assert [recipients for _, recipients, *_ in server.accepted] == [["bob@example.org"]]

@@ -59,7 +59,7 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
     cancelled, kept = await harness.register(event), await harness.register(event, "Bo")
     await harness.publish()
     await process.plan()
-    assert await harness.notices.hold(0, await harness.notices.position(0)) == 2
+    assert await harness.notices.hold(partition=0, upto_seq=await harness.notices.position(0)) == 2
     harness.clock.ms += 10_000
     await harness.submit(Cancel(cancelled.id), event)
     await harness.publish()
@@ -92,7 +92,7 @@ async def plan_direct_mail_before_confirmation():
 
 
 async def is_direct_mail_pending(harness: NotificationHarness) -> bool:
-    [direct] = await harness.notices.search(NoticeFilter(kind=NoticeKind.LETTER), None, 2)
+    [direct] = await harness.notices.search(NoticeFilter(kind=NoticeKind.LETTER), before=None, limit=2)
     return direct.status is NoticeStatus.PENDING
 
 
@@ -105,7 +105,8 @@ async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
     harness.clock.ms += limits.MAIL_ORDER_POLL_MS
     await process.dispatch()
     confirmation, direct = sorted(
-        await harness.notices.search(NoticeFilter(), None, 3), key=lambda delivery: delivery.notice.created_ms
+        await harness.notices.search(NoticeFilter(), before=None, limit=3),
+        key=lambda delivery: delivery.notice.created_ms,
     )
     assert confirmation.status is NoticeStatus.ACCEPTED and direct.notice.thread
     assert not await is_direct_mail_pending(harness)

@@ -51,7 +51,7 @@ from veltrix.ports.branding import NO_BRANDING, Branding
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
 ORDER_WITH_GUEST = registration(seats=(SEATS[0], GUEST_TICKET))
-ORDER_LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, 1)}"
+ORDER_LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, holder=1)}"
 TICKET_CODES = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SEATS]
 
 
@@ -72,7 +72,11 @@ def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
     assert "http" not in parsed.visible_text
     if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # a guest gets no link to the order
         assert ORDER_LINK in parsed.text
-        code = f"?code={SIGNER.mail_code(REGISTRATION, 1, 'a' * 32)}" if kind is NoticeKind.UNVERIFIED else ""
+        code = (
+            f"?code={SIGNER.mail_code(REGISTRATION, holder=1, person='a' * 32)}"
+            if kind is NoticeKind.UNVERIFIED
+            else ""
+        )
         assert parsed.links[0] == ORDER_LINK + code
         assert "https://tickets.example/tickets" in parsed.text
         if kind is not NoticeKind.TICKETS:
@@ -197,9 +201,15 @@ def test_rendering_a_notice_twice_gives_the_same_bytes():
 
 async def test_branding_sets_sender_logo_and_links_without_leaking_into_other_mails():
     branding = Branding(
-        "Müller & Söhne", "/images/org_1/a-640x160.png", 640, 160, "#ffee00",
-        "events@example.org", "https://www.example.org/imprint?a=1&b=2", "https://www.example.org/privacy",
-    )  # fmt: skip
+        name="Müller & Söhne",
+        logo="/images/org_1/a-640x160.png",
+        logo_width=640,
+        logo_height=160,
+        colour="#ffee00",
+        contact="events@example.org",
+        imprint="https://www.example.org/imprint?a=1&b=2",
+        privacy="https://www.example.org/privacy",
+    )
 
     class FakeBrandingStore:
         async def find(self, organizer, event=""):
@@ -242,10 +252,10 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
     parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event))
     assert day in parsed.message["subject"]
     for body in (parsed.text, parsed.visible_text):
-        lead = " ".join(body.replace("\u00a0", " ").split())
-        assert re.match(r"\w+,? \S+ \w+", day)[0] in lead
-        assert other_dates_text in lead
-        assert rebooking_text in lead
+        collapsed_text = " ".join(body.replace("\u00a0", " ").split())
+        assert re.match(r"\w+,? \S+ \w+", day)[0] in collapsed_text
+        assert other_dates_text in collapsed_text
+        assert rebooking_text in collapsed_text
     guest = render_notice(
         notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event, single=True, about=ORDER_WITH_GUEST)
     )
@@ -290,7 +300,8 @@ def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, e
     body = " ".join(
         render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, order, of=mail_event)).text.split()
     )
-    assert (expected in body, unexpected in body) == (True, False)
+    assert expected in body
+    assert unexpected not in body
 
 
 def series_mail_text(kind, order=None, person=ADA, **changes):
@@ -331,8 +342,10 @@ def test_moved_or_cancelled_date_mail_offers_rebooking_or_a_refund():
 @pytest.mark.parametrize("kind", [NoticeKind.CONFIRMED, NoticeKind.HELD])
 def test_rebooking_mail_names_the_replaced_date(kind):
     """No separate mail is sent about the replaced date."""
-    moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
-    assert "replaces the one on Friday 24 September, 10:00." in series_mail_text(kind, person=moved)
+    rebooked_person = Person(
+        "Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False)
+    )
+    assert "replaces the one on Friday 24 September, 10:00." in series_mail_text(kind, person=rebooked_person)
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
@@ -341,9 +354,13 @@ def test_reminder_for_a_booking_does_not_ask_for_a_single_dates_price(method):
     terms = PaymentTerms(transfer=BankTransfer("Acme", "DE02120300000000202051", days=7), at_door=True)
     order = registration(booking="bok_1", payment=Payment(method))
     body = series_mail_text(NoticeKind.REMINDER, order, payment=terms)
-    assert ("68.50" in body, "Reference" in body, "for all dates" in body) == (False, False, True)
-    moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
-    assert "68.50" in series_mail_text(NoticeKind.REMINDER, order, moved, payment=terms)
+    assert "68.50" not in body
+    assert "Reference" not in body
+    assert "for all dates" in body
+    rebooked_person = Person(
+        "Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False)
+    )
+    assert "68.50" in series_mail_text(NoticeKind.REMINDER, order, rebooked_person, payment=terms)
 
 
 def test_expiry_mail_for_a_booking_mentions_the_other_dates():
@@ -408,7 +425,7 @@ def test_hold_mail_shows_the_local_deadline_and_asks_for_confirmation():
 
 
 def test_hold_mail_asks_for_nothing_if_only_the_organizer_can_confirm():
-    mail_event = event(holds=Holds(900, registrant_may_confirm=False))
+    mail_event = event(holds=Holds(ttl_s=900, registrant_may_confirm=False))
     parsed = render_notice(notice_data(NoticeKind.HELD, of=mail_event))
     assert parsed.message["subject"].startswith("Tickets reserved")
     assert "Confirm" not in parsed.text
@@ -437,7 +454,7 @@ def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
     order = registration(seats=(SEATS[0], GUEST_TICKET))
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person, order))
-    guest_code = SIGNER.ticket(EVENT, 18, 2)
+    guest_code = SIGNER.ticket(EVENT, 18, holder=2)
     for body in (parsed.text, parsed.visible_text):
         assert "passed on" in body
         assert guest_code not in body
@@ -448,7 +465,7 @@ def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
 
 def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
     parsed = render_notice(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
-    assert SIGNER.ticket(EVENT, 18, 2) in parsed.text
+    assert SIGNER.ticket(EVENT, 18, holder=2) in parsed.text
     assert "Standard" not in parsed.text
     assert "€" not in parsed.text + parsed.visible_text
     assert parsed.calendar is not None

@@ -70,9 +70,9 @@ async def subjects_after(harness, wait_ms):
 async def test_unpaid_order_gets_one_payment_request_after_the_delay(minutes, delay_ms):
     """The delay is at most a third of the time to pay: 100 s of five minutes."""
     harness, held = await held_order(minutes=minutes)
-    assert await subjects_after(harness, 0) == []
-    assert await subjects_after(harness, delay_ms - 1) == []
-    assert await subjects_after(harness, 1) == ["Please pay"]
+    assert await subjects_after(harness, wait_ms=0) == []
+    assert await subjects_after(harness, wait_ms=delay_ms - 1) == []
+    assert await subjects_after(harness, wait_ms=1) == ["Please pay"]
     await pay(harness, held)
     assert await subjects_after(harness, DELAY_MS) == ["Please pay", "You are registered"]
 
@@ -81,9 +81,9 @@ async def test_unpaid_order_gets_one_payment_request_after_the_delay(minutes, de
 async def test_prompt_payer_gets_only_the_confirmation(planned_before):
     harness, held = await held_order()
     if planned_before:
-        assert await subjects_after(harness, 0) == []
+        assert await subjects_after(harness, wait_ms=0) == []
     await pay(harness, held)
-    assert await subjects_after(harness, 0 if planned_before else DELAY_MS) == ["You are registered"]
+    assert await subjects_after(harness, wait_ms=0 if planned_before else DELAY_MS) == ["You are registered"]
     assert await subjects_after(harness, DELAY_MS) == ["You are registered"]
 
 
@@ -99,7 +99,7 @@ async def test_a_replaced_order_ends_silently_unless_it_was_mailed(wait_ms, mail
 @pytest.mark.parametrize("whole_event", [True, False])
 async def test_no_payment_request_is_sent_after_cancellation(whole_event):
     harness, held = await held_order()
-    await subjects_after(harness, 0)
+    await subjects_after(harness, wait_ms=0)
     await harness.submit(CancelEvent() if whole_event else Cancel(held.id), held.event)
     (subject,) = await subjects_after(harness, DELAY_MS)
     assert subject != "Please pay"
@@ -108,7 +108,7 @@ async def test_no_payment_request_is_sent_after_cancellation(whole_event):
 async def test_one_request_covers_a_ticket_that_was_added():
     harness, held = await held_order()
     await harness.submit(AddTicket(held.id, "std"), held.event)
-    assert await subjects_after(harness, 0) == []
+    assert await subjects_after(harness, wait_ms=0) == []
     assert await subjects_after(harness, DELAY_MS) == ["Please pay"]
     assert "€98" in parse_mail(harness.mails()[0].content).text
 
@@ -123,7 +123,7 @@ async def test_request_is_immediate_for_bank_transfers_and_under_old_rules(metho
     payment.
     """
     harness, _ = await held_order(method, rules=rules)
-    assert await subjects_after(harness, 0) == ["Please pay"]
+    assert await subjects_after(harness, wait_ms=0) == ["Please pay"]
 
 
 async def test_the_confirmation_mentions_an_earlier_order():
@@ -131,7 +131,7 @@ async def test_the_confirmation_mentions_an_earlier_order():
     harness, first = await held_order()
     await pay(harness, first)
     await pay(harness, await place_order(harness, first.event))
-    await subjects_after(harness, 0)
+    await subjects_after(harness, wait_ms=0)
     assert [len(parse_mail(mail.content).links) for mail in harness.mails()] == [1, 2]
 
 
@@ -144,7 +144,7 @@ async def test_invariant_checks_count_the_delayed_request_as_its_facts_notice():
     """
     harness, held = await held_order()
     await pay(harness, held)
-    await subjects_after(harness, 0)
+    await subjects_after(harness, wait_ms=0)
     request, confirmation = (NoticeState(*row) for row in await harness.notices.of_registration(held.id))
     assert list(wrong_notice_counts(harness.facts, [request, confirmation])) == []
     assert "0 notices for 1 recipients" in next(wrong_notice_counts(harness.facts, [confirmation]))

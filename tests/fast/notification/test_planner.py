@@ -123,7 +123,7 @@ async def test_hold_and_waitlist_changes_get_notices(harness):
 async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness):
     event = await harness.event(event_spec(holds=HOLDS))
     ada = await harness.register(event, "Ada", "std", "std")
-    await harness.transfer(ada, "Bob", 2)
+    await harness.transfer(ada, "Bob", seat=2)
     await harness.submit(ConfirmHold(ada.id), event)
     await harness.publish()
     await harness.new_process().plan()
@@ -144,8 +144,8 @@ async def test_later_facts_reach_the_holder_of_a_transferred_ticket(harness):
 async def test_second_transfer_notifies_the_intermediate_holder(harness):
     event = await harness.event()
     ada = await harness.register(event, "Ada", "std", "std")
-    await harness.transfer(ada, "Bob", 2)
-    await harness.transfer(ada, "Eve", 2)
+    await harness.transfer(ada, "Bob", seat=2)
+    await harness.transfer(ada, "Eve", seat=2)
     await harness.publish()
     await harness.new_process().plan()
     assert (await harness.kinds_and_recipients(ada))[3:] == [
@@ -160,7 +160,7 @@ async def test_event_cancellation_notifies_only_active_registrations(harness):
     ada = await harness.register(event, "Ada", "std")
     cancelled = await harness.register(event, "Gone", "std")
     waiting = await harness.register(event, "Eve", "std")
-    await harness.transfer(ada, "Bob", 1)
+    await harness.transfer(ada, "Bob", seat=1)
     await harness.submit(Cancel(cancelled.id), event)
     await harness.submit(CancelEvent(), event)
     await harness.publish()
@@ -172,7 +172,7 @@ async def test_event_cancellation_notifies_only_active_registrations(harness):
     ]
     assert (await harness.kinds_and_recipients(waiting))[-1] == ("event_cancelled", EVE)
     assert (await harness.kinds_and_recipients(cancelled))[-1][0] == "cancelled"
-    assert await harness.notices.jobs(10) == []
+    assert await harness.notices.jobs(limit=10) == []
 
 
 async def test_time_change_notifies_existing_registrations_but_a_limit_change_does_not(harness):
@@ -203,7 +203,7 @@ async def test_interrupted_fan_out_resumes_without_duplicates(harness, monkeypat
     while await first.planner.step():
         pass
     await first.fan_outs.step()
-    [job] = await harness.notices.jobs(10)
+    [job] = await harness.notices.jobs(limit=10)
     assert job.after_arrival == registrations[1].arrival
     await harness.new_process().plan()
     for registration in registrations:
@@ -274,27 +274,27 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(harness, i
     """
     event = await harness.event()
     await harness.submit(AdoptRules(NEWEST_RULES))
-    old, new = [
+    old_payloads, new_payloads = [
         {
             name: await harness.encrypt_person(event, Person(name, address_of(name)))
             for name in ("Ada", "Gina")
         }
         for _ in range(2)
     ]
-    guests = None, Guest(person_of("Gina"), old["Gina"])
+    guests = None, Guest(person_of("Gina"), old_payloads["Gina"])
     facts = await harness.submit(
-        Register(ADA, old["Ada"], ("std", "std"), form_version=1, guests=guests), event
+        Register(ADA, old_payloads["Ada"], ("std", "std"), form_version=1, guests=guests), event
     )
     ada, process = facts[0].fact.registration, harness.new_process()
     await harness.publish()
     await process.plan()
-    await harness.submit(RemoveAttendee(ada.id, ADA, new["Ada"]), event, actor=Actor.SYSTEM)
+    await harness.submit(RemoveAttendee(ada.id, ADA, new_payloads["Ada"]), event, actor=Actor.SYSTEM)
     await harness.submit(
-        RemoveAttendee(ada.id, person_of("Gina"), new["Gina"], seat=2), event, actor=Actor.SYSTEM
+        RemoveAttendee(ada.id, person_of("Gina"), new_payloads["Gina"], seat=2), event, actor=Actor.SYSTEM
     )
     if is_transferred:
-        await harness.transfer(ada, "Bob", 2)
-    await harness.vault.destroy([payload.key_id for payload in old.values()])
+        await harness.transfer(ada, "Bob", seat=2)
+    await harness.vault.destroy([payload.key_id for payload in old_payloads.values()])
     await process.dispatch()
     mails = {mail.recipient: mail.content for mail in harness.mails()}
     assert address_of("Bob") not in mails

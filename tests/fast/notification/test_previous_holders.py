@@ -35,7 +35,8 @@ async def buy_and_transfer(harness, way, paid_minor=4000, *, invoice=False):
 async def mail_to_ada(harness, ada_link):
     """Return Ada's mail, asserting that it has her link and does not name Bo."""
     mail = (await harness.mails())["ada"]
-    assert (link_in(mail), BO["name"] in mail) == (ada_link, False)
+    assert link_in(mail) == ada_link
+    assert BO["name"] not in mail
     return mail
 
 
@@ -58,7 +59,8 @@ async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
         await submit_date_change(harness.platform, bo_link, other_date)
         sent = await harness.mails()
         assert "This date replaces the one on" in sent["bo"]
-        assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
+        assert "now covers other tickets" in sent["ada"]
+        assert link_in(sent["ada"]) == ada_link
 
 
 @TICKET_OR_WHOLE_ORDER
@@ -70,7 +72,8 @@ async def test_the_payer_is_notified_when_all_later_occurrences_are_cancelled(wa
         assert (await harness.platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
         await wait_for_series(harness.platform, series)
         (text,) = [text for to, _, text in series_mails(harness.platform) if to == ADA["email"]]
-        assert (link_in(text), "another date" in text) == (ada_link, False)
+        assert link_in(text) == ada_link
+        assert "another date" not in text
 
 
 async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_cancelled_event():
@@ -81,7 +84,7 @@ async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_canc
         await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
         assert "Your tickets are no longer valid" in (await harness.mails())["ada"]
     async with transfer_harness() as harness:
-        await buy_and_transfer(harness, "all", 0)
+        await buy_and_transfer(harness, "all", paid_minor=0)
         await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
         assert (await harness.mails()).keys() == {"bo"}
 
@@ -93,8 +96,10 @@ async def test_payer_is_told_of_an_undecided_refund_and_holder_that_it_goes_to_t
         _, ada_link, bo_link = await buy_and_transfer(harness, way)
         await harness.post(bo_link, "cancel")
         sent = await harness.mails()
-        assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
-        assert (PAYER_REFUND_MAIL_TEXT in sent["bo"], PAYER_REFUND_MAIL_TEXT in sent["ada"]) == (True, False)
+        assert "Refund not decided yet: €40" in sent["ada"]
+        assert link_in(sent["ada"]) == ada_link
+        assert PAYER_REFUND_MAIL_TEXT in sent["bo"]
+        assert PAYER_REFUND_MAIL_TEXT not in sent["ada"]
         assert PAYER_REFUND_PAGE_TEXT in await harness.page("bo", bo_link)
 
 
@@ -127,13 +132,16 @@ async def test_credit_note_mail_links_to_the_rebooked_registration():
         _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
         registration, link = await harness.register("std")
         await harness.pay(registration, 4000)
-        current = link_in((await submit_date_change(harness.platform, link, other_date)).headers["location"])
+        rebooked_link = link_in(
+            (await submit_date_change(harness.platform, link, other_date)).headers["location"]
+        )
         await harness.wait_for_document_mail(link, 3)
-        await harness.post(current, "cancel")
+        await harness.post(rebooked_link, "cancel")
         await harness.wait_for_document_mail(link, 4)
         mail = next(mail for mail in harness.seen["ada"] if "/invoices/4/" in mail)
-        assert (link_in(mail), "18 March" in mail) == (current, False)
-        assert "/invoices/4/" in (await harness.platform.public.get(f"/r/{current}/invoice")).text
+        assert link_in(mail) == rebooked_link
+        assert "18 March" not in mail
+        assert "/invoices/4/" in (await harness.platform.public.get(f"/r/{rebooked_link}/invoice")).text
 
 
 async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
@@ -149,7 +157,8 @@ async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
         assert "has given you a pass" in harness.seen["bo"][-1]
         assert "QR code" not in harness.seen["bo"][-1] + harness.seen["ada"][-1]
         page = await harness.page("ada", ada_link)
-        assert ("2031" in page, "ickets" in page) == (False, False), page
+        assert "2031" not in page
+        assert "ickets" not in page  # "tickets" or "Tickets"
         assert (
             PAYER_REFUND_PAGE_TEXT
             in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
@@ -176,8 +185,8 @@ async def test_my_tickets_mail_lists_a_transferred_order_only_if_paid_or_invoice
 @TICKET_OR_WHOLE_ORDER
 async def test_my_tickets_mail_lists_the_order_of_an_intermediate_holder_who_paid(way):
     async with transfer_harness() as harness:
-        received, _, bo_link = await buy_and_transfer(harness, way, 0)
-        await harness.pay(received, 4000)
+        bo_registration, _, bo_link = await buy_and_transfer(harness, way, paid_minor=0)
+        await harness.pay(bo_registration, 4000)
         await harness.post(bo_link, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
         order_link = link_in((await harness.mails())["bo"])
         assert [link_in(text) for text in await request_my_tickets_mail(harness.platform, BO)] == [order_link]
@@ -207,8 +216,8 @@ async def test_a_corrected_address_gets_no_request_to_pay_for_a_cancelled_occurr
         _, link = await harness.register("std", invoice=False)
         await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
         await harness.mails()
-        current = (await harness.post(link, "other-dates", {"event": other_date}))["registration"]
+        rebooked_id = (await harness.post(link, "other-dates", {"event": other_date}))["registration"]
         await harness.mails()
-        await harness.pay(current, 4000)
-        await harness.platform.organizer.patch(f"/v1/registrations/{current}", json={"contact": BO})
+        await harness.pay(rebooked_id, 4000)
+        await harness.platform.organizer.patch(f"/v1/registrations/{rebooked_id}", json={"contact": BO})
         assert "25 March 2031" in (await harness.mails())["bo"]

@@ -174,7 +174,9 @@ def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind,
         TRANSFERRED_TICKET,
     )
     guest_notices = [
-        addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
+        (notice_kind, key_id, recipient)
+        for notice_kind, key_id, recipient in notices_for(fact(kind, order, seat=seat))
+        if key_id != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
@@ -215,7 +217,9 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
         GUEST_ADDON,
     )
     guest_notices = [
-        addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
+        (notice_kind, key_id, recipient)
+        for notice_kind, key_id, recipient in notices_for(fact(kind, order, seat=seat))
+        if key_id != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", "guest")])
 
@@ -232,14 +236,16 @@ def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
 
 
 def test_expired_addon_notifies_only_the_contact_and_its_attendee():
-    lost = replace(GUEST_ADDON, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED))
-    other = replace(GUEST_TICKET, number=4, box=box("key_other"), person="other")
+    expired_addon = replace(
+        GUEST_ADDON, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED)
+    )
+    other_guest_ticket = replace(GUEST_TICKET, number=4, box=box("key_other"), person="other")
     order = registration(
         RegistrationStatus.CONFIRMED,
         Ticket(number=1, category="std", price_minor=0, currency="EUR"),
         GUEST_TICKET,
-        lost,
-        other,
+        expired_addon,
+        other_guest_ticket,
     )
     assert notices_for(fact(FactKind.ADDON_EXPIRED, order)) == [
         ("addon_expired", *CONTACT),

@@ -29,7 +29,7 @@ from veltrix.ports.notification.channel import Attempt, Mail
 
 
 class SignallingMailbox(MemoryMailbox):
-    """A mailbox that sets `full` once the expected number of mails has been sent."""
+    """A mailbox that sets `all_sent` once the expected number of mails has been sent."""
 
     def __init__(self, expected: int) -> None:
         super().__init__()
@@ -68,7 +68,7 @@ def _ready(service: NotificationService) -> bool:
 
 
 async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_path):
-    mailbox = SignallingMailbox(30)
+    mailbox = SignallingMailbox(expected=30)
     store = await SqliteNotices.open(tmp_path / "notices.db")
     harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=100),)))
@@ -96,7 +96,7 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
 
 
 async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
-    mailbox = SignallingMailbox(100)
+    mailbox = SignallingMailbox(expected=100)
     store = await SqliteNotices.open(tmp_path / "notices.db")
     harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=200),)))
@@ -122,7 +122,7 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
     """
     if cache_full:
         monkeypatch.setattr(limits, "NOTICE_RECENT_MAX", 1)
-    mailbox = SignallingMailbox(1)
+    mailbox = SignallingMailbox(expected=1)
     harness = await NotificationHarness(mailbox=mailbox).begin()
     event = await harness.event()
     await harness.publish()
@@ -154,7 +154,7 @@ async def test_service_is_not_settled_while_facts_are_unprocessed():
     assert not await unstarted.settled()
     await harness.register(event)
     await harness.publish()
-    mailbox = harness.mailbox = SignallingMailbox(1)
+    mailbox = harness.mailbox = SignallingMailbox(expected=1)
     service = make_service(harness)
     await service.start()
     await asyncio.wait_for(mailbox.full.wait(), 10)

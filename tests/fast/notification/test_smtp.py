@@ -31,6 +31,7 @@ from veltrix.encoding.encryption import Person
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.ports.notification.channel import Attempt, Sent
 
+RECIPIENTS, CONTENT, SESSION = 1, 2, 3  # indexes into an entry of `MailServer.accepted`
 MAIL = Renderer(SENDER, SIGNER, TEXTS).mail(notice_data(NoticeKind.CONFIRMED))
 
 
@@ -56,7 +57,7 @@ async def test_lines_that_begin_with_a_dot_arrive():
     content = b".first\r\n\r\n.\r\n..\r\n.last"
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert (await channel.send(plain_mail(content))).sent is Sent.ACCEPTED
-        assert server.accepted[0][2] == content + b"\r\n"
+        assert server.accepted[0][CONTENT] == content + b"\r\n"
 
 
 async def test_concurrent_mails_share_a_bounded_connection_pool():
@@ -76,7 +77,7 @@ async def test_starttls_and_login_precede_the_mail(tmp_path):
         ) as channel,
     ):
         assert await channel.send(plain_mail()) == ACCEPTED
-        assert server.accepted[0][3] == {"tls": True, "login": True}
+        assert server.accepted[0][SESSION] == {"tls": True, "login": True}
 
 
 async def test_mail_is_sent_over_implicit_tls(tmp_path):
@@ -357,7 +358,7 @@ async def test_cancelled_send_does_not_corrupt_the_next_one(step, sent, pipelini
             await sending
         server.hang = ""
         assert await channel.send(plain_mail(b"Subject: second\r\n\r\n")) == ACCEPTED
-        assert server.accepted[-1][2] == b"Subject: second\r\n\r\n"
+        assert server.accepted[-1][CONTENT] == b"Subject: second\r\n\r\n"
 
 
 async def test_send_gives_up_after_waiting_half_its_timeout_for_a_connection():
@@ -437,8 +438,8 @@ async def test_non_ascii_address_is_sent_with_smtputf8():
     )
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert await channel.send(mail) == ACCEPTED
-        assert server.accepted[0][1] == ["zoë@xn--bcher-kva.example"]
-        assert "zoë@xn--bcher-kva.example" in server.accepted[0][2].decode()
+        assert server.accepted[0][RECIPIENTS] == ["zoë@xn--bcher-kva.example"]
+        assert "zoë@xn--bcher-kva.example" in server.accepted[0][CONTENT].decode()
 
 
 async def test_non_ascii_address_is_refused_without_smtputf8():
@@ -467,7 +468,7 @@ async def test_8_bit_body_needs_8bitmime():
     content = "Subject: x\r\n\r\nGrüße\r\n".encode()
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert await channel.send(plain_mail(content)) == ACCEPTED
-        assert server.accepted[0][2] == content
+        assert server.accepted[0][CONTENT] == content
         assert "BODY=8BITMIME" in server.options
     mail_server = MailServer(withheld=frozenset({"8BITMIME"}))
     async with serving(mail_server) as server, channel_to(server) as channel:

@@ -57,7 +57,7 @@ async def read_envelope(reader: asyncio.StreamReader) -> bytes:
 
 
 async def test_envelope_is_pipelined_and_the_message_waits_for_354():
-    early: list[bytes] = []
+    sent_too_early: list[bytes] = []
 
     async def script(reader, writer):
         assert await read_envelope(reader) == (
@@ -66,7 +66,7 @@ async def test_envelope_is_pipelined_and_the_message_waits_for_354():
         writer.write(b"250 fine\r\n250 fine\r\n")
         try:
             async with asyncio.timeout(0.1):
-                early.append(await reader.read(100))
+                sent_too_early.append(await reader.read(100))
         except TimeoutError:
             pass
         writer.write(b"354 go on\r\n")
@@ -76,7 +76,7 @@ async def test_envelope_is_pipelined_and_the_message_waits_for_354():
 
     async with scripted_channel(script) as channel:
         assert await channel.send(plain_mail()) == ACCEPTED
-    assert early == []
+    assert sent_too_early == []
 
 
 async def test_fragmented_and_multiline_replies_are_parsed():
@@ -252,8 +252,8 @@ async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
         waiting, next_in_line, last = (asyncio.create_task(channel.send(plain_mail())) for _ in range(3))
         await asyncio.sleep(0)
         waiting.cancel()
-        pass_on = channel._release_slot
-        monkeypatch.setattr(channel, "_release_slot", lambda: (pass_on(), next_in_line.cancel()))
+        release_slot = channel._release_slot
+        monkeypatch.setattr(channel, "_release_slot", lambda: (release_slot(), next_in_line.cancel()))
         release.set()
         assert await last == await first == ACCEPTED
         assert waiting.cancelled() and next_in_line.cancelled()

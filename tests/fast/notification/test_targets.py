@@ -104,9 +104,9 @@ async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
     }
     webhooks.poster.answer = lambda post: OK
     for kind in (AdminActionKind.ENABLE, AdminActionKind.REPLAY):
-        wanted = NoticeFilter(target="ep_1", statuses=frozenset({NoticeStatus.DEAD}))
+        dead_notices = NoticeFilter(target="ep_1", statuses=frozenset({NoticeStatus.DEAD}))
         await webhooks.notification_settings.add_action(
-            AdminAction(kind, webhooks.organizer, webhooks.notifications.clock.ms, wanted, "ep_1")
+            AdminAction(kind, webhooks.organizer, webhooks.notifications.clock.ms, dead_notices, "ep_1")
         )
     runner = AdminActionRunner(
         webhooks.notification_settings,
@@ -236,10 +236,12 @@ async def test_faster_endpoint_gets_a_higher_concurrency_limit(latency_s: float,
     [hook] = await webhooks.hooks()
     for _ in range(30):
         breakers.record(hook.notice, OK, latency_s)
-    shares = breakers.concurrency_limits({"email": 3}, 10_000, {"ep_1": 1}, {})
-    assert shares.of("ep_1").most == expected_limit - 1  # one webhook is already in flight
-    assert shares.of("email").most == 3
-    assert shares.of("ep_new").most == limits.WEBHOOKS_PER_ENDPOINT
+    concurrency = breakers.concurrency_limits(
+        relay_capacity={"email": 3}, webhook_capacity=10_000, in_flight={"ep_1": 1}, endpoints={}
+    )
+    assert concurrency.of("ep_1").most == expected_limit - 1  # one webhook is already in flight
+    assert concurrency.of("email").most == 3
+    assert concurrency.of("ep_new").most == limits.WEBHOOKS_PER_ENDPOINT
 
 
 @pytest.mark.parametrize(
@@ -258,15 +260,15 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
     await webhooks.register(1)
     notice = replace((await webhooks.hooks())[0].notice, channel="email")
     assert dispatcher.breakers is not None
-    in_use, bound = dispatcher.bounded()["mails_in_flight"]
-    assert (in_use(), bound()) == (0, 4)
+    in_use, current_limit = dispatcher.bounded()["mails_in_flight"]
+    assert (in_use(), current_limit()) == (0, 4)
     for _ in range(30):
         dispatcher.breakers.record(notice, Attempt(Sent.ACCEPTED, code=250), latency_s)
-    assert bound() == expected_limit
+    assert current_limit() == expected_limit
     await webhooks.register(100)
     await dispatcher.step()
     attempting = await webhooks.store.search(
-        NoticeFilter(channel="email", statuses=frozenset({NoticeStatus.ATTEMPTING})), None, 1_000
+        NoticeFilter(channel="email", statuses=frozenset({NoticeStatus.ATTEMPTING})), before=None, limit=1_000
     )
     assert len(attempting) == expected_limit
 
@@ -279,12 +281,12 @@ async def test_failure_counts_of_two_workers_are_merged():
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
     for breakers in workers:
         for _ in range(2):
-            breakers.record(hook.notice, DOWN, 0.1)
+            breakers.record(hook.notice, DOWN, seconds=0.1)
     for breakers in workers:
         await breakers.flush()
     [target] = await store.targets()
     assert target.failures == 4
-    workers[0].record(hook.notice, DOWN, 0.1)
+    workers[0].record(hook.notice, DOWN, seconds=0.1)
     await workers[0].flush()
     [target] = await store.targets()
     assert (target.state, target.failures) == (TargetState.OPEN, limits.BREAKER_FAILURES)
@@ -310,7 +312,7 @@ async def test_suppressions_are_checked_by_category_at_send_time():
         "cleo@example.org",
     ]
     [suppressed] = await webhooks.store.search(
-        NoticeFilter(statuses=frozenset({NoticeStatus.SUPPRESSED})), None, 5
+        NoticeFilter(statuses=frozenset({NoticeStatus.SUPPRESSED})), before=None, limit=5
     )
     assert (suppressed.detail, suppressed.attempts) == ("the address is suppressed", 0)
 
@@ -321,9 +323,9 @@ async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_
     hashes = AddressHashes.from_secret(SIGNER.secret)
     for name, reason in (("ada", Reason.MANUAL), ("bob", Reason.BOUNCE), ("cleo", Reason.COMPLAINT)):
         await webhooks.notifications.register(webhooks.event, name, email=f"{name}@straße.de")
-        old = hashes.of(webhooks.organizer, f"{name}@strasse.de")
+        old_hash = hashes.of(webhooks.organizer, f"{name}@strasse.de")
         await webhooks.notification_settings.suppress(
-            [Suppression(webhooks.organizer, old, "*", reason, created_ms=1)]
+            [Suppression(webhooks.organizer, old_hash, "*", reason, created_ms=1)]
         )
     await webhooks.notifications.publish()
     await webhooks.components.plan()
@@ -349,9 +351,9 @@ async def test_bounce_suppresses_the_next_notice_to_that_address():
         "accepted",
         "suppressed",
     ]
-    assert [bounce.detail for bounce in await webhooks.store.bounces(webhooks.organizer, "", 5)] == [
-        "RCPT: 550 5.1.1"
-    ]
+    assert [
+        bounce.detail for bounce in await webhooks.store.bounces(webhooks.organizer, after="", limit=5)
+    ] == ["RCPT: 550 5.1.1"]
 
 
 @pytest.mark.parametrize(
@@ -380,7 +382,8 @@ async def test_relay_outage_of_days_uses_no_attempts_and_loses_no_mail(monkeypat
             await webhooks.dispatch(60)
     assert minutes / 2 < len(attempted) <= minutes + 2 * limits.BREAKER_FAILURES
     assert [
-        delivery.attempts for delivery in await webhooks.store.search(NoticeFilter(channel="email"), None, 9)
+        delivery.attempts
+        for delivery in await webhooks.store.search(NoticeFilter(channel="email"), before=None, limit=9)
     ] == [0] * 3
     await webhooks.dispatch(limits.RELAY_PAUSE_MAX_S)  # the probe
     await webhooks.dispatch(limits.NOTICE_POLL_S)

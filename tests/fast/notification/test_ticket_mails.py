@@ -95,7 +95,7 @@ CONFERENCE_SPEC = event_spec(
         TicketType("rust", text("Workshop Rust"), ("rust",), price_minor=2000, addon_to=(), tax_bp=750),
         TicketType("dinner", text("Dinner", "Abendessen"), ("dinner",), addon_to=()),
     ),
-    waitlist=Waitlist(50),
+    waitlist=Waitlist(size=50),
     payment=PaymentTerms(at_door=True, transfer=BANK_ACCOUNT),
     codes_by_category=True,
     access_codes=(AccessCode("c" * 32, locks=False, discount=Discount(DiscountKind.PERCENT, value=2000)),),
@@ -135,7 +135,7 @@ class MailHarness:
             else None
             for guest in guests
         ]
-        body = Register(
+        command = Register(
             person_of(name),
             encrypted_person,
             ("std",) * (1 + len(guests)),
@@ -143,11 +143,11 @@ class MailHarness:
             access_code=code,
             payment=payment,
         )
-        body.addons = tuple(ChosenAddOn(seat=0, category=addon) for addon in addons)
-        body.guests = (None, *guest_entries)
-        [fact] = await harness.submit(body, self.event, actor=Actor.REGISTRANT)
-        assert fact.fact.registration is not None
-        return fact.fact.registration
+        command.addons = tuple(ChosenAddOn(seat=0, category=addon) for addon in addons)
+        command.guests = (None, *guest_entries)
+        [numbered] = await harness.submit(command, self.event, actor=Actor.REGISTRANT)
+        assert numbered.fact.registration is not None
+        return numbered.fact.registration
 
     async def submit(self, body: Any, **options: Any) -> None:
         """Submit a command for the event."""
@@ -192,7 +192,7 @@ async def test_ticket_and_its_addons_share_one_code(mailer):
     for body in visible_texts(mail):
         assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner.*T1", body)
         assert "We’ll let you know when there’s a place in Workshop Rust" in body
-        assert SIGNER.ticket(mailer.event, order.seats[0].number, 1) in body
+        assert SIGNER.ticket(mailer.event, order.seats[0].number, holder=1) in body
         assert "To pay at the door €49 " in body.replace(":", "")
 
 
@@ -200,19 +200,19 @@ async def test_contact_gets_all_tickets_and_a_guest_only_their_own(mailer):
     order = await mailer.register("Ada", guests=["Grace", None])
     mails = await mailer.mails()
     assert mails.keys() == {"Ada", "Grace"}
-    tickets = [SIGNER.ticket(mailer.event, seat.number, 1) for seat in order.seats]
-    assert all(ticket in mails["Ada"].text for ticket in tickets)
+    codes = [SIGNER.ticket(mailer.event, ticket.number, holder=1) for ticket in order.seats]
+    assert all(code in mails["Ada"].text for code in codes)
     assert "Grace" in mails["Ada"].text
     guest = mails["Grace"]
     assert guest.message["subject"] == "Your ticket: Autumn Conference & Fair"
-    link = f"https://tickets.example/r/{SIGNER.ticket_link(order.id, order.seats[1].number, 1)}"
+    link = f"https://tickets.example/r/{SIGNER.ticket_link(order.id, order.seats[1].number, holder=1)}"
     assert guest.links == [link]
     for body in visible_texts(guest):
         assert "Ada has a ticket for you" in body
-        assert tickets[1] in body
-        assert tickets[0] not in body
+        assert codes[1] in body
+        assert codes[0] not in body
         assert "€" not in body
-    assert SIGNER.link(order.id, 1) not in guest.text
+    assert SIGNER.link(order.id, holder=1) not in guest.text
 
 
 async def test_waitlisted_guest_is_promised_no_ticket(mailer):
@@ -236,7 +236,9 @@ async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(mail
     await mailer.submit(Transfer(order.id, person_of("Ada"), encrypted_person, corrects=True))
     mails = await mailer.mails()
     assert mails.keys() == {"Ada", "Grace"}
-    assert all(SIGNER.ticket(mailer.event, order.seats[1].number, 2) in mail.text for mail in mails.values())
+    assert all(
+        SIGNER.ticket(mailer.event, order.seats[1].number, holder=2) in mail.text for mail in mails.values()
+    )
     assert all("The earlier code no longer works." in body for body in visible_texts(mails["Grace"]))
 
 
@@ -419,8 +421,8 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
     assert "€10" not in mails["Bob"].text
 
 
-@pytest.mark.parametrize("whole", [True, False])
-async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
+@pytest.mark.parametrize("transfers_whole_order", [True, False])
+async def test_an_online_refund_is_announced_to_its_payer_alone(transfers_whole_order):
     """The payer is notified when the refund is sent or fails, but not when it is started."""
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(NEWEST_RULES))
@@ -435,10 +437,15 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     await mailer.mails()
     encrypted_person = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
     await mailer.submit(
-        Transfer(order.id, person_of("Bob"), encrypted_person, None if whole else order.seats[0].number)
+        Transfer(
+            order.id,
+            person_of("Bob"),
+            encrypted_person,
+            None if transfers_whole_order else order.seats[0].number,
+        )
     )
     await mailer.mails()
-    bob_registration = order.id if whole else received_id(order.id, order.seats[0].number)
+    bob_registration = order.id if transfers_whole_order else received_id(order.id, order.seats[0].number)
     await mailer.submit(Cancel(bob_registration))
     assert "Refund not decided yet: €49" in (await mailer.mails())["Ada"].text
     await mailer.submit(ReturnMoney(bob_registration))
@@ -446,7 +453,7 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
     await mailer.submit(BeginRefund(**refund, payments=(payment,)))
     assert await mailer.mails() == {}
-    link = (SIGNER.order_link if whole else SIGNER.link)(order.id, 1)
+    link = (SIGNER.order_link if transfers_whole_order else SIGNER.link)(order.id, 1)
     for status, line in (
         (RefundStatus.SENT, "Your refund is on its way"),
         (RefundStatus.FAILED, "To be refunded: €49"),
@@ -480,14 +487,14 @@ async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=9800))
     await mailer.mails()
-    for seat, lines in (
+    for ticket_number, lines in (
         (
             order.seats[0].number,
             ("Total: €73.50", "Including a fee of: €24.50", "Paid: €98"),
         ),
         (None, ("To be refunded: €49", "Fee: €49", "Paid: €98")),
     ):
-        await mailer.submit(Cancel(order.id, seat), actor=Actor.REGISTRANT)
+        await mailer.submit(Cancel(order.id, ticket_number), actor=Actor.REGISTRANT)
         mail = (await mailer.mails())["Ada"]
         assert has_lines(mail, *lines)
         for part in visible_texts(mail):
@@ -518,12 +525,12 @@ async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tick
 async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mails(mailer):
     harness, name = mailer.notifications, "Ada"
     encrypted_person = await harness.encrypt_person(mailer.event, Person(name, address_of(name), listed=True))
-    body = Register(
+    command = Register(
         person_of(name), encrypted_person, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR
     )
-    [fact] = await harness.submit(body, mailer.event, actor=Actor.REGISTRANT)
+    [numbered] = await harness.submit(command, mailer.event, actor=Actor.REGISTRANT)
     assert await mailer.mails() == {}
-    await mailer.submit(Cancel(fact.fact.registration.id))
+    await mailer.submit(Cancel(numbered.fact.registration.id))
     assert (await mailer.mails()).keys() == {name}
 
 
@@ -674,8 +681,8 @@ async def test_reminder_is_dropped_by_payment_or_cancellation_and_delayed_by_ext
 
 
 async def test_resend_mails_a_persons_active_tickets_as_contact_and_guest(mailer):
-    own = await mailer.register("Ada")
-    other = await mailer.register("Bob", guests=["Ada"])
+    ada_order = await mailer.register("Ada")
+    bob_order = await mailer.register("Bob", guests=["Ada"])
     cancelled = await mailer.register("Ada")
     await mailer.submit(Cancel(cancelled.id))
     await mailer.notifications.publish()
@@ -699,15 +706,18 @@ async def test_resend_mails_a_persons_active_tickets_as_contact_and_guest(mailer
             addresses=people,
         )
     )
-    before = len(mailer.notifications.mails())
+    sent_before = len(mailer.notifications.mails())
     assert await runner.step()
     assert not await runner.step()
     await mailer.process.dispatch()
-    sent = mailer.notifications.mails()[before:]
+    sent = mailer.notifications.mails()[sent_before:]
     assert {mail.recipient for mail in sent} == {address_of("Ada")}
     texts = [parse_mail(mail.content).text for mail in sent]
-    tickets = [SIGNER.ticket(mailer.event, seat.number, 1) for seat in (own.seats[0], other.seats[1])]
-    assert [re.findall(r"T1\w+", body) for body in texts] == [[ticket] for ticket in tickets]
+    codes = [
+        SIGNER.ticket(mailer.event, ticket.number, holder=1)
+        for ticket in (ada_order.seats[0], bob_order.seats[1])
+    ]
+    assert [re.findall(r"T1\w+", body) for body in texts] == [[code] for code in codes]
     assert all("/u/org_1/reminder/u1" in body for body in texts)
 
 
@@ -716,7 +726,7 @@ async def test_second_confirmation_links_to_an_earlier_active_order(mailer):
     assert "already have an order" not in (await mailer.mails())["Ada"].text
     await mailer.register("Ada", guests=["Grace"])
     mails = await mailer.mails()
-    link = f"https://tickets.example/r/{SIGNER.link(first.id, 1)}"
+    link = f"https://tickets.example/r/{SIGNER.link(first.id, holder=1)}"
     assert f"please cancel one.\r\n{link}" in mails["Ada"].text
     assert link in mails["Ada"].links
     assert link not in mails["Grace"].text
@@ -827,7 +837,7 @@ async def test_an_unpaid_booking_gets_one_reminder(mailer):
         encrypted_person = await mailer.notifications.encrypt_person(
             mailer.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True)
         )
-        body = Register(
+        command = Register(
             person_of("Ada"),
             encrypted_person,
             ("std",),
@@ -835,7 +845,7 @@ async def test_an_unpaid_booking_gets_one_reminder(mailer):
             payment=PaymentMethod.TRANSFER,
             booking="bok_1",
         )
-        await mailer.notifications.submit(body, mailer.event, actor=Actor.REGISTRANT)
+        await mailer.notifications.submit(command, mailer.event, actor=Actor.REGISTRANT)
     assert await mailer.mails() == {}
     mailer.notifications.clock.ms += 12 * DAY_MS
     assert "left to pay for all dates" in (await mailer.mails())["Ada"].text

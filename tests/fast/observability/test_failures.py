@@ -25,10 +25,8 @@ import pytest
 
 from tests.support.manual_clock import ManualClock
 from tests.support.platform import fast_settings, running_platform
-from tests.support.preflight.kafka import cluster_of
-from tests.support.preflight.kafka import kafka_findings as kafka_judged
-from tests.support.preflight.postgres import STANDBY, VALID_PRIMARY
-from tests.support.preflight.postgres import postgres_findings as postgres_judged
+from tests.support.preflight.kafka import cluster_of, kafka_findings
+from tests.support.preflight.postgres import STANDBY, VALID_PRIMARY, postgres_findings
 from tests.support.preflight.valid_config import load_valid_config
 from tests.support.processing.harness import ProcessingHarness
 from veltrix.adapters.etcd.inspection import Inspection, Server
@@ -75,9 +73,8 @@ SHORT_LOG_ERROR = (
 class Failure:
     """The inputs that the tools see during one failure.
 
-    `engines` has the errors of unreachable backends. `halted` and `stopped` list partitions that are down in
-    registration and processing. `findings` come from preflight checks, and `results` from other doctor
-    checks.
+    `registration_errors` and `processing_errors` say why each partition is down in that service. `findings`
+    come from preflight checks, and `results` from other doctor checks.
     """
 
     engines: Mapping[str, Exception] = field(default_factory=dict)
@@ -180,7 +177,7 @@ def lagging_replica_findings() -> list[Finding]:
     cluster = cluster_of(load_valid_config().config)
     assert cluster.topics is not None
     commands = replace(cluster.topics.commands, in_sync=2)
-    return kafka_judged(replace(cluster, topics=replace(cluster.topics, commands=commands)))
+    return kafka_findings(replace(cluster, topics=replace(cluster.topics, commands=commands)))
 
 
 def missing_topic_findings() -> list[Finding]:
@@ -188,7 +185,7 @@ def missing_topic_findings() -> list[Finding]:
     cluster = cluster_of(load_valid_config().config)
     assert cluster.topics is not None
     commands = replace(cluster.topics.commands, exists=False)
-    return kafka_judged(replace(cluster, topics=replace(cluster.topics, commands=commands)))
+    return kafka_findings(replace(cluster, topics=replace(cluster.topics, commands=commands)))
 
 
 async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
@@ -205,7 +202,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "two Kafka brokers": Failure(
             engines={"log": TimeoutError()},
             shortage=await broker_shortage_message(),
-            findings=kafka_judged(Cluster("timed out", silent=silent)),
+            findings=kafka_findings(Cluster("timed out", silent=silent)),
         ),
         "the topic of commands deleted": Failure(
             halted={0: TOPIC_DELETED_ERROR},
@@ -218,7 +215,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "PostgreSQL's primary": Failure(engines={"ledger": Unavailable("refused")}, findings=primary_lost),
         "all of PostgreSQL's standbys": Failure(
             interrupted={0: "PostgreSQL refused: canceling statement due to lock timeout (55P03)"},
-            findings=postgres_judged(replace(VALID_PRIMARY, standbys=())),
+            findings=postgres_findings(replace(VALID_PRIMARY, standbys=())),
         ),
         "the vault's database": Failure(no_keys=True, findings=primary_lost),
         "all of etcd": Failure(
@@ -230,13 +227,15 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         ),
         "all of processing": Failure(
             stuck=True,
-            results=judge_owners(12, {"ticker", "checker"}),
-            metrics=lambda metrics: metrics.line(0, 7, 24.0),
+            results=judge_owners(partitions=12, owned={"ticker", "checker"}),
+            metrics=lambda metrics: metrics.line(partition=0, undecided=7, oldest_s=24.0),
         ),
         "all of notification": Failure(
-            process_unreachable=True, results=judge_owners(12, all_owned - {"checker"})
+            process_unreachable=True, results=judge_owners(partitions=12, owned=all_owned - {"checker"})
         ),
-        "the ticker": Failure(process_unreachable=True, results=judge_owners(12, all_owned - {"ticker"})),
+        "the ticker": Failure(
+            process_unreachable=True, results=judge_owners(partitions=12, owned=all_owned - {"ticker"})
+        ),
         "no partition for replies": Failure(no_slot=True),
         "an engine at the start": Failure(startup_wait=await failed_startup_wait()),
         "the disk is full (one machine)": Failure(disk=full_disk(monkeypatch)),
@@ -267,7 +266,7 @@ def money_failures() -> dict[str, Failure]:
         ),
         "a payment, refund, booking or job is stalled": Failure(
             results=judge_stalls(
-                [Stall(WorkKind.JOB, "acme", "job_1", "", since_ms=0, problem="unavailable")], 600_000
+                [Stall(WorkKind.JOB, "acme", "job_1", "", since_ms=0, problem="unavailable")], now_ms=600_000
             ),
             metrics=lambda metrics: metrics.oldest_due("job", 600),
         ),

@@ -1,7 +1,7 @@
 """Tests for `Lag`, which estimates how long the oldest undecided (unprocessed) command has waited in the log.
 
-`lag.seen(now_s, decided_offset, end_offset)` records a sample and returns the lag in seconds. The commands
-between the two offsets are waiting.
+`lag.seen()` records a sample and returns the lag in seconds. The commands from `next_offset` to `end_offset`
+are waiting.
 """
 
 from hypothesis import given
@@ -13,26 +13,26 @@ from veltrix.observability.lag import Lag
 
 def test_lag_is_zero_when_all_commands_are_decided():
     lag = Lag()
-    assert lag.seen(0.0, 0, 0) == 0.0
-    assert lag.seen(10.0, 5, 5) == 0.0
-    assert lag.seen(20.0, 5, 5) == 0.0
+    assert lag.seen(now_s=0.0, next_offset=0, end_offset=0) == 0.0
+    assert lag.seen(now_s=10.0, next_offset=5, end_offset=5) == 0.0
+    assert lag.seen(now_s=20.0, next_offset=5, end_offset=5) == 0.0
 
 
 def test_lag_is_the_age_of_the_oldest_undecided_command():
     lag = Lag()
-    assert lag.seen(1.0, 0, 3) == 0.0
-    assert lag.seen(2.0, 0, 6) == 1.0
-    assert lag.seen(5.0, 0, 9) == 4.0
-    assert lag.seen(6.0, 3, 9) == 4.0, "the fourth command was first seen at 2 s"
-    assert lag.seen(7.0, 8, 9) == 2.0
-    assert lag.seen(8.0, 9, 9) == 0.0
+    assert lag.seen(now_s=1.0, next_offset=0, end_offset=3) == 0.0
+    assert lag.seen(now_s=2.0, next_offset=0, end_offset=6) == 1.0
+    assert lag.seen(now_s=5.0, next_offset=0, end_offset=9) == 4.0
+    assert lag.seen(now_s=6.0, next_offset=3, end_offset=9) == 4.0, "the fourth command was first seen at 2 s"
+    assert lag.seen(now_s=7.0, next_offset=8, end_offset=9) == 2.0
+    assert lag.seen(now_s=8.0, next_offset=9, end_offset=9) == 0.0
 
 
 def test_stale_end_offset_does_not_affect_the_lag():
     lag = Lag()
-    lag.seen(1.0, 0, 5)
-    assert lag.seen(3.0, 0, 4) == 2.0
-    assert lag.seen(4.0, 0, 5) == 3.0
+    lag.seen(now_s=1.0, next_offset=0, end_offset=5)
+    assert lag.seen(now_s=3.0, next_offset=0, end_offset=4) == 2.0
+    assert lag.seen(now_s=4.0, next_offset=0, end_offset=5) == 3.0
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 4)), max_size=80))
@@ -42,11 +42,11 @@ def test_lag_counts_from_the_first_sample_that_saw_the_command(steps):
         first_seen += [now] * appended
         decided = min(len(first_seen), decided + done)
         age = now - first_seen[decided] if decided < len(first_seen) else 0
-        assert lag.seen(float(now), decided, len(first_seen)) == age
+        assert lag.seen(now_s=float(now), next_offset=decided, end_offset=len(first_seen)) == age
 
 
 def test_long_stall_keeps_memory_bounded_and_lag_exact():
     lag = Lag()
     for now in range(3 * limits.LAG_MARKS_MAX):
-        assert lag.seen(float(now), 0, now + 1) == now
+        assert lag.seen(now_s=float(now), next_offset=0, end_offset=now + 1) == now
     assert len(lag._marks) <= limits.LAG_MARKS_MAX + 1

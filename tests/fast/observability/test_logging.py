@@ -1,8 +1,7 @@
 """Tests for structured logging: the line format, masking of personal data, and tolerance of bad values and
 streams.
 
-`complete_entry(level, fields)` prepares a line for a renderer, with the standard level numbers (20 info, 30
-warning).
+`complete_entry(level, fields)` prepares a line for a renderer.
 """
 
 import asyncio
@@ -62,7 +61,9 @@ def test_levels_below_the_configured_one_are_not_written(stream):
 
 def test_repeated_failure_warns_once_and_backs_off_until_recovery(stream):
     """`trouble()` tracks a recurring failure, and returns retry delays that double from 0.05 s up to 2 s."""
-    failure_tracker = logs.get_logger("notification").trouble("planning_interrupted", 0.05, 2.0)
+    failure_tracker = logs.get_logger("notification").trouble(
+        "planning_interrupted", min_delay_s=0.05, max_delay_s=2.0
+    )
     failure_tracker.record_success()
     waits_s = [failure_tracker.record_failure(OSError("no ledger"), partition=3) for _ in range(40)]
     assert waits_s[:7] == [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 2.0]
@@ -181,7 +182,7 @@ def test_an_address_typed_in_full_width_is_masked():
 def test_any_value_renders_as_one_json_line(value):
     from veltrix.observability.pipeline import complete_entry, json_renderer
 
-    line = json_renderer()(complete_entry(20, {"service": "x", "message": "y", "value": value}))
+    line = json_renderer()(complete_entry(logging.INFO, {"service": "x", "message": "y", "value": value}))
     assert "\n" not in line
     assert json.loads(line)["message"] == "y"
 
@@ -208,7 +209,7 @@ def test_logging_to_a_closed_stream_does_not_raise():
 
     out = io.StringIO()
     out.close()
-    pipeline(json_renderer(), out)(20, {"service": "x", "message": "y"})
+    pipeline(json_renderer(), out)(logging.INFO, {"service": "x", "message": "y"})
 
 
 def test_the_standard_library_logs_through_the_same_pipeline(stream):
@@ -244,12 +245,14 @@ def test_captured_lines_are_dictionaries():
 def test_console_format_is_one_line_with_optional_colours():
     from veltrix.observability.pipeline import complete_entry, console_renderer
 
-    line = console_renderer(False)(
-        complete_entry(30, {"service": "processing", "message": "fenced", "partition": 1})
+    line = console_renderer(colours=False)(
+        complete_entry(logging.WARNING, {"service": "processing", "message": "fenced", "partition": 1})
     )
     assert "\x1b" not in line
-    assert line[12:].split() == ["[warning", "]", "fenced", "[processing]", "partition=1"]
-    assert "\x1b" in console_renderer(True)(complete_entry(30, {"service": "x", "message": "y"}))
+    assert line[len("12:00:00.000") :].split() == ["[warning", "]", "fenced", "[processing]", "partition=1"]
+    assert "\x1b" in console_renderer(colours=True)(
+        complete_entry(logging.WARNING, {"service": "x", "message": "y"})
+    )
 
 
 def test_auto_format_is_json_except_on_a_terminal():

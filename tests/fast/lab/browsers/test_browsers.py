@@ -64,7 +64,7 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
     assert "all saw their result after" in console.file.getvalue()
     assert json.loads(json.dumps(as_json(report)))["browsers"]["results"]["waitlist"]["count"] == 2
     assert "never" not in console.file.getvalue()
-    unanswered = [copy.copy(person) for person in report.visits]
+    unanswered = [copy.copy(visitor) for visitor in report.visits]
     unanswered[0].seen_ns = 0
     print_tables(replace(report, visits=unanswered), console)
     assert re.search(r"all saw their result after +never", console.file.getvalue())
@@ -81,9 +81,11 @@ async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
     monkeypatch.setattr(Browser, "load_files", record)
     async with served_shop() as shop:
         report = await shop.browse(1)
-    (person,) = report.visits
-    assert person.decided_ns <= person.seen_ns <= requested_ns[Step.OWN_FILES]
-    assert report.orders.figures.registering_s == pytest.approx((person.decided_ns - person.arrived_ns) / 1e9)
+    (visitor,) = report.visits
+    assert visitor.decided_ns <= visitor.seen_ns <= requested_ns[Step.OWN_FILES]
+    assert report.orders.figures.registering_s == pytest.approx(
+        (visitor.decided_ns - visitor.arrived_ns) / 1e9
+    )
 
 
 async def test_visitors_spread_over_events_ticket_types_and_time():
@@ -165,17 +167,19 @@ async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monke
 
 async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decision():
     async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
-        event, full = [
+        event, full_event = [
             await shop.platform.open_event(**FREE_EVENT, pools=[{"key": "main", "capacity": seats}])
             for seats in (1, 0)
         ]
-        page = (await shop.platform.public.get(f"/e/{full}")).content
-        pages = Counter()
+        sold_out_page = (await shop.platform.public.get(f"/e/{full_event}")).content
+        page_loads = Counter()
 
         def sold_out_after_order(request):
-            person = request.headers.get("x-forwarded-for", request.address)
-            pages[person] += request.path.startswith("/e/")
-            return (200, page) if request.path.startswith("/e/") and pages[person] > 2 else None
+            visitor = request.headers.get("x-forwarded-for", request.address)
+            page_loads[visitor] += request.path.startswith("/e/")
+            return (
+                (200, sold_out_page) if request.path.startswith("/e/") and page_loads[visitor] > 2 else None
+            )
 
         shop.intercept = sold_out_after_order
         await shop.platform.stop_processing()
@@ -253,8 +257,8 @@ async def test_order_page_with_wrong_status_or_person_fails_the_run(old, new, ch
 async def test_sold_out_with_free_seats_fails_the_run():
     """The server returns another event's page, as a faulty cache might."""
     async with served_shop() as shop:
-        full = await shop.platform.open_event(**FREE_EVENT, pools=[{"key": "main", "capacity": 0}])
-        page = (await shop.platform.public.get(f"/e/{full}")).content
+        full_event = await shop.platform.open_event(**FREE_EVENT, pools=[{"key": "main", "capacity": 0}])
+        page = (await shop.platform.public.get(f"/e/{full_event}")).content
         shop.intercept = lambda request: (200, page) if request.path.startswith("/e/") else None
         report = await shop.browse(2)
     assert failed_checks(report) == {"untrue": "the page said “sold out” while there was room (x2)"}

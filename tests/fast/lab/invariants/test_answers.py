@@ -5,7 +5,7 @@ first-served model in which a request's log offset is its place in line. Each ch
 violation. The histories are built in code, because a real server cannot easily be made to produce them.
 
 The sample event has only one student seat. Once anybody waits, all later requests must wait too, unless
-`where_short` limits that to the people who need the full pool.
+the event's rules limit that to the people who need the full pool.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ from veltrix.lab.invariants.model import differences_from_model
 
 EVENT_RULES = EventRules(
     "evt_1",
-    {"house": 1_000, "students": 1},
-    {"standard": ("house",), "student": ("house", "students")},
+    capacities={"house": 1_000, "students": 1},
+    categories={"standard": ("house",), "student": ("house", "students")},
     waitlist=500,
     exclusive=True,
     where_short=False,
@@ -53,11 +53,11 @@ class HistoryBuilder:
         self.attempts: list[Attempt] = []
 
     def add_request(
-        self, person: str, category: str, status: str, kind: Kind = Kind.REGISTER, **changes
+        self, person: str, ticket_type: str, status: str, kind: Kind = Kind.REGISTER, **changes
     ) -> Attempt:
         """Add a request that is answered immediately, at the next log offset."""
         offset = len(self.attempts) + 1
-        seats = (ObservedTicket(offset, category),) if kind is Kind.REGISTER else ()
+        tickets = (ObservedTicket(offset, ticket_type),) if kind is Kind.REGISTER else ()
         attempt = Attempt(
             number=offset,
             person=offset,
@@ -65,11 +65,18 @@ class HistoryBuilder:
             key=f"key {offset}",
             email=f"{person}@example.org",
             name=person,
-            categories=(category,),
+            categories=(ticket_type,),
             sent_ns=offset * 10,
             received_ns=offset * 10 + 5,
             outcome=Outcome.ACCEPTED,
-            answer=Answer(0, offset, f"reg_{person}", status, f"0.{offset}", seats),
+            answer=Answer(
+                partition=0,
+                offset=offset,
+                registration=f"reg_{person}",
+                status=status,
+                arrival=f"0.{offset}",
+                seats=tickets,
+            ),
             target=f"reg_{person}" if kind is Kind.CANCEL else "",
         )
         for name, value in changes.items():
@@ -123,7 +130,7 @@ def test_promotions_spanning_several_decisions_are_not_checked():
     assert collect(differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))) == []
 
 
-def test_where_short_rule_waitlists_only_people_who_need_a_full_pool():
+def test_relaxed_waitlist_blocks_only_people_who_need_a_full_pool():
     builder = HistoryBuilder()
     builder.add_request("first", "student", "confirmed")
     builder.add_request("second", "student", "waitlisted")
@@ -131,8 +138,8 @@ def test_where_short_rule_waitlists_only_people_who_need_a_full_pool():
     history = builder.history({})
     [violation] = differences_from_model(history)
     assert "third@example.org: told seated; in order of arrival it is waitlisted" in violation
-    terms = replace(EVENT_RULES, where_short=True)
-    assert list(differences_from_model(replace(history, rules=terms))) == []
+    relaxed_rules = replace(EVENT_RULES, where_short=True)
+    assert list(differences_from_model(replace(history, rules=relaxed_rules))) == []
 
 
 def test_refused_cancellation_promotes_nobody():
@@ -170,6 +177,7 @@ def test_overtaking_is_not_reported_after_an_intervening_cancellation():
     builder.add_request("bert", "standard", "confirmed")
     statuses = {"anna": "confirmed"}
     assert len(collect(overtaken(builder.history(statuses)))) == 1
+    # Move a cancellation between the two registrations.
     builder.attempts.insert(1, builder.add_request("dora", "student", "cancelled", Kind.CANCEL))
     builder.attempts.pop()
     builder.attempts[1].answer = Answer(partition=0, offset=1, registration="reg_dora", status="cancelled")
@@ -187,16 +195,16 @@ def test_promotion_past_an_earlier_waitlisted_person_is_reported():
 def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
     builder = HistoryBuilder()
     lost = builder.add_request("anna", "standard", "confirmed", outcome=Outcome.TIMED_OUT)
-    once = builder.history({})
+    answered_history = builder.history({})
     lost.answer = None
-    unseen = History(EVENT_RULES, tuple(builder.attempts), once.ledger)
-    assert {finding.check for finding in check(unseen) if finding.breaches} == {"unanswered"}
-    twice = History(
+    unanswered_history = History(EVENT_RULES, tuple(builder.attempts), answered_history.ledger)
+    assert {finding.check for finding in check(unanswered_history) if finding.breaches} == {"unanswered"}
+    duplicated_history = History(
         EVENT_RULES,
         tuple(builder.attempts),
-        (*(once.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
+        (*(answered_history.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
     )
-    (violation,) = duplicate_registrations(twice)
+    (violation,) = duplicate_registrations(duplicated_history)
     assert "2 registrations in the export, 1 asked for" in violation
 
 

@@ -55,7 +55,7 @@ class EventHistory:
         """Add the fact for a new registration."""
         numbers = range(self.seats + 1, self.seats + seats + 1)
         self.seats += seats
-        new = Registration(
+        registration = Registration(
             f"reg_{name}",
             "evt_1",
             len(self.facts),
@@ -71,7 +71,7 @@ class EventHistory:
             STATUS.HELD: KIND.REGISTRATION_HELD,
             STATUS.WAITLISTED: KIND.REGISTRATION_WAITLISTED,
         }
-        self._put(kinds[status], name, replace(new, **changes))  # type: ignore[arg-type]  # by the dataclass
+        self._put(kinds[status], name, replace(registration, **changes))  # type: ignore[arg-type]  # by the dataclass
 
     def change(self, name: str, kind: FactKind, status: RegistrationStatus, **changes: object) -> None:
         """Add a fact that changes the named person's registration."""
@@ -90,11 +90,21 @@ class EventHistory:
         seq = offset = len(self.facts) + 1
         if fact.kind is KIND.REGISTRATION_PROMOTED:  # part of the command that freed the seats
             offset = self.facts[-1].offset
-        self.facts.append(NumberedFact(0, seq, offset, f"cmd_{offset}", 1_000 * offset, "", fact))
+        self.facts.append(
+            NumberedFact(
+                partition=0,
+                seq=seq,
+                offset=offset,
+                command=f"cmd_{offset}",
+                log_time_ms=1_000 * offset,
+                trace="",
+                fact=fact,
+            )
+        )
 
 
 def test_valid_history_has_no_violations():
-    history = EventHistory(2)
+    history = EventHistory(capacity=2)
     history.register("ann", STATUS.CONFIRMED)
     history.register("ben", STATUS.HELD, hold_deadline_ms=3_000, hold_number=1)
     history.register("cat", STATUS.WAITLISTED)
@@ -105,14 +115,14 @@ def test_valid_history_has_no_violations():
 
 
 def test_oversold_pool_is_reported():
-    history = EventHistory(1)
+    history = EventHistory(capacity=1)
     history.register("ann", STATUS.CONFIRMED)
     history.register("ben", STATUS.CONFIRMED)
     assert "pool main of evt_1: 2 taken, 1 allowed" in history.violations()
 
 
 def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
-    history = EventHistory(2)
+    history = EventHistory(capacity=2)
     history.register("ann", STATUS.CONFIRMED, seats=2)
     spec = replace(history.event.spec, pools=(PoolSpec("main", capacity=1),))
     history._add(Fact(KIND.EVENT_CHANGED, "evt_1", "acme", event_after=replace(history.event, spec=spec)))
@@ -131,21 +141,21 @@ def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
     ],
 )
 def test_invalid_status_transition_is_reported(kind, status, message):
-    history = EventHistory(5)
+    history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
     history.change("ann", kind, status)
     assert message in history.violations()
 
 
 def test_hold_expiring_before_its_deadline_is_reported():
-    history = EventHistory(5)
+    history = EventHistory(capacity=5)
     history.register("ann", STATUS.HELD, hold_deadline_ms=60_000, hold_number=1)
     history.change("ann", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
     assert "57000 ms before its deadline" in history.violations()
 
 
 def test_gap_in_registration_versions_is_reported():
-    history = EventHistory(5)
+    history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
     history.change("ann", KIND.REGISTRATION_CHANGED, STATUS.CONFIRMED, version=5)
     assert "version 5 after 1" in history.violations()
@@ -153,7 +163,7 @@ def test_gap_in_registration_versions_is_reported():
 
 @pytest.mark.parametrize("mode", WaitlistMode)
 def test_newcomer_overtaking_the_waitlist_is_reported(mode):
-    history = EventHistory(1, mode)
+    history = EventHistory(capacity=1, mode=mode)
     history.register("ann", STATUS.CONFIRMED)
     history.register("ben", STATUS.WAITLISTED)
     history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
@@ -162,7 +172,7 @@ def test_newcomer_overtaking_the_waitlist_is_reported(mode):
 
 
 def test_promotion_out_of_order_is_reported():
-    history = EventHistory(1)
+    history = EventHistory(capacity=1)
     history.register("ann", STATUS.CONFIRMED)
     history.register("ben", STATUS.WAITLISTED)
     history.register("cat", STATUS.WAITLISTED)
@@ -172,18 +182,18 @@ def test_promotion_out_of_order_is_reported():
 
 
 def test_waiting_despite_enough_free_seats_is_reported():
-    history = EventHistory(2)
+    history = EventHistory(capacity=2)
     history.register("ann", STATUS.CONFIRMED, seats=2)
     history.register("ben", STATUS.WAITLISTED)
     history.change("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
     assert "after the decision at 0/4 reg_ben waits for {'main': 1}" in history.violations()
-    too_few_seats = EventHistory(1)
+    too_few_seats = EventHistory(capacity=1)
     too_few_seats.register("ann", STATUS.WAITLISTED, seats=2)
     assert too_few_seats.violations() == ""
 
 
 def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
-    history = EventHistory(5)
+    history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
     checked_in = tuple(replace(ticket, checked_in_ms=3_000) for ticket in history.people["ann"].seats)
     not_checked_in = history.people["ann"].seats
@@ -199,7 +209,7 @@ def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
 
 
 def test_ticket_number_shared_by_two_registrations_is_reported():
-    history = EventHistory(5)
+    history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
     history.seats = 0
     history.register("ben", STATUS.CONFIRMED)
@@ -208,7 +218,7 @@ def test_ticket_number_shared_by_two_registrations_is_reported():
 
 def test_unfinished_promotions_without_a_continuation_are_reported():
     """Promotions may span commands, but only if a continuation command follows (here at offset 6)."""
-    history = EventHistory(2)
+    history = EventHistory(capacity=2)
     history.register("ann", STATUS.CONFIRMED, seats=2)
     history.register("ben", STATUS.WAITLISTED)
     history.register("cat", STATUS.WAITLISTED)
@@ -216,23 +226,25 @@ def test_unfinished_promotions_without_a_continuation_are_reported():
     history.change("ben", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
     history.change("cat", KIND.REGISTRATION_CHANGED, STATUS.WAITLISTED)
     message = "after the decision at 0/5 no continuation follows, and reg_cat"
-    assert message in "\n".join(check_seats(history.facts, {}))
-    assert message not in "\n".join(check_seats(history.facts, {"evt_1": 6}))
+    assert message in "\n".join(check_seats(history.facts, continued={}))
+    assert message not in "\n".join(check_seats(history.facts, continued={"evt_1": 6}))
 
 
 def test_published_counts_must_match_the_state_at_their_offset():
-    """A `Count` has the event, the offset, (capacity, taken) for each pool, and the length of the
-    waitlist.
-    """
-    history = EventHistory(2)
+    """`pools` has (capacity, taken) for each pool, as a client saw them before the command at `offset`."""
+    history = EventHistory(capacity=2)
     history.register("ada", STATUS.CONFIRMED)
     history.register("bob", STATUS.CONFIRMED)
     history.register("cyd", STATUS.WAITLISTED)
-    correct_counts = [Count("evt_1", 2 + taken, {"main": (2, taken)}, 0) for taken in range(3)]
-    correct_counts.append(Count("evt_1", 9, {"main": (2, 2)}, 1))
-    assert list(check_seats(history.facts, {}, correct_counts)) == []
-    early = Count("evt_1", 3, {"main": (2, 2)}, 0)
+    correct_counts = [
+        Count("evt_1", offset=2 + taken, pools={"main": (2, taken)}, waiting=0) for taken in range(3)
+    ]
+    correct_counts.append(Count("evt_1", offset=9, pools={"main": (2, 2)}, waiting=1))
+    assert list(check_seats(history.facts, continued={}, counts=correct_counts)) == []
+    early = Count("evt_1", offset=3, pools={"main": (2, 2)}, waiting=0)
     assert "as of 3: told {'main': (2, 2)}, 0 waiting; it was {'main': (2, 1)}" in "\n".join(
-        check_seats(history.facts, {}, [early])
+        check_seats(history.facts, continued={}, counts=[early])
     )
-    assert "before it existed" in "\n".join(check_seats(history.facts, {}, [replace(early, offset=0)]))
+    assert "before it existed" in "\n".join(
+        check_seats(history.facts, continued={}, counts=[replace(early, offset=0)])
+    )

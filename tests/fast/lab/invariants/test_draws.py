@@ -16,13 +16,13 @@ from veltrix.domain.facts import DRAWN, NumberedFact
 from veltrix.domain.state import PartitionState
 from veltrix.lab.invariants.draws import check_draws
 
+# Indexes of the draw's steps in the list of its facts.
+LAST_ENTRY, CLOSED, ROUND_FIXED, PUBLISHED, REVEALED = range(-11, -6)
+FIRST_RESULT, FOURTH_RESULT, LAST_RESULT, ENDED = -6, -3, -2, -1
+
 
 def record_draw_facts():
-    """Return the facts of a draw with five entries.
-
-    By index, -11 is the last entry, -10 closes the list, -9 fixes the beacon round, -8 confirms its
-    publication, -7 reveals the secret, -6 to -2 are the results, and -1 ends the draw.
-    """
+    """Return the facts of a draw with five entries."""
     draw = PartitionDraw()
     for _ in range(5):
         draw.enter()
@@ -35,7 +35,7 @@ def record_draw_facts():
         for offset, (envelope, now_ms) in enumerate(draw.partition.log)
         for fact in judge(state, envelope, offset, now_ms).facts
     ]
-    assert [numbered.fact.reason for numbered in facts[-6:-1]] == [DRAWN] * 5
+    assert [numbered.fact.reason for numbered in facts[FIRST_RESULT:ENDED]] == [DRAWN] * 5
     return facts
 
 
@@ -49,23 +49,41 @@ def with_draw_fields(numbered, **changes):
 @pytest.mark.parametrize(
     ("corrupt", "problem"),
     [
-        (lambda facts: [*facts[:-1], *facts[-2:]], "drawn twice"),
-        (lambda facts: [*facts[:-2], facts[-1]], "left out"),
-        (lambda facts: [*facts[:-3], facts[-2], facts[-3], facts[-1]], "is next"),
-        (lambda facts: [*facts[:-11], *facts[-10:]], "the list is not that"),
-        (lambda facts: [*facts[:-7], with_draw_fields(facts[-7], signature="00")], "the signature is not"),
-        (lambda facts: [*facts[:-7], with_draw_fields(facts[-7], secret="00" * 32)], "the secret is not"),
+        (lambda facts: [*facts[:ENDED], *facts[LAST_RESULT:]], "drawn twice"),
+        (lambda facts: [*facts[:LAST_RESULT], facts[ENDED]], "left out"),
         (
-            lambda facts: [*facts[:-10], with_draw_fields(facts[-10], round=7)],
+            lambda facts: [*facts[:FOURTH_RESULT], facts[LAST_RESULT], facts[FOURTH_RESULT], facts[ENDED]],
+            "is next",
+        ),
+        (lambda facts: [*facts[:LAST_ENTRY], *facts[CLOSED:]], "the list is not that"),
+        (
+            lambda facts: [*facts[:REVEALED], with_draw_fields(facts[REVEALED], signature="00")],
+            "the signature is not",
+        ),
+        (
+            lambda facts: [*facts[:REVEALED], with_draw_fields(facts[REVEALED], secret="00" * 32)],
+            "the secret is not",
+        ),
+        (
+            lambda facts: [*facts[:CLOSED], with_draw_fields(facts[CLOSED], round=7)],
             "does not follow from the time",
         ),
-        (lambda facts: [*facts[:-9], with_draw_fields(facts[-9], round=7)], "the relay's latest round"),
-        (lambda facts: [*facts[:-8], with_draw_fields(facts[-8], round=7)], "changed after closing"),
-        (lambda facts: [*facts[:-1], with_draw_fields(facts[-1], results_hash="00")], "the published files"),
+        (
+            lambda facts: [*facts[:ROUND_FIXED], with_draw_fields(facts[ROUND_FIXED], round=7)],
+            "the relay's latest round",
+        ),
+        (
+            lambda facts: [*facts[:PUBLISHED], with_draw_fields(facts[PUBLISHED], round=7)],
+            "changed after closing",
+        ),
+        (
+            lambda facts: [*facts[:ENDED], with_draw_fields(facts[ENDED], results_hash="00")],
+            "the published files",
+        ),
         (
             lambda facts: [
-                *facts[:-1],
-                with_draw_fields(facts[-1], pools=(DrawnPool("main", seats=2, outside=0),)),
+                *facts[:ENDED],
+                with_draw_fields(facts[ENDED], pools=(DrawnPool("main", seats=2, outside=0),)),
             ],
             "the winners",
         ),

@@ -28,17 +28,17 @@ from veltrix.lab.invariants.invoices import (
 @pytest.fixture
 def books() -> Books:
     """Return the facts of an invoiced order for two tickets, one of which is then cancelled."""
-    books = Books()
-    books.decide(commands.AdoptRules(VERSION_7))
-    registration = books.register("std", "std")
-    books.decide(commands.IssueInvoice(registration.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
-    books.decide(commands.Cancel(registration.id, registration.seats[0].number))
-    return books
+    recorder = Books()
+    recorder.decide(commands.AdoptRules(VERSION_7))
+    registration = recorder.register("std", "std")
+    recorder.decide(commands.IssueInvoice(registration.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    recorder.decide(commands.Cancel(registration.id, registration.seats[0].number))
+    return recorder
 
 
-def violations(books: Books, *invoices: Invoice) -> str:
+def violations(recorder: Books, *invoices: Invoice) -> str:
     """Return the violations reported after replacing the last fact's invoices with these."""
-    *facts, last = books.facts
+    *facts, last = recorder.facts
     after: Registration = replace(last.fact.registration, invoices=invoices)
     changed: Fact = replace(last.fact, registration=after)
     return "\n".join(check_invoices([*facts, replace(last, fact=changed)]))
@@ -59,7 +59,10 @@ def test_changed_invoice_number_gap_and_wrong_total_are_reported(books: Books):
 
 
 def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
-    """Ticket numbers from `OTHER_DATES` on refer to other dates of a multi-date booking."""
+    """Ticket numbers from `OTHER_DATES` on refer to other dates of a multi-date booking.
+
+    In the message, "100 to 100" is the range of acceptable totals.
+    """
     last = books.facts[-1]
     invoice = last.fact.registration.invoices[-1]
     lines = (*invoice.lines, replace(invoice.lines[0], seats=(OTHER_DATES + 1,)))
@@ -71,10 +74,12 @@ def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
 
 def test_new_invoice_for_a_cancelled_ticket_is_reported(books: Books):
     first, cancellation, second = books.facts[-1].fact.registration.invoices
-    before, number = books.facts[-1].fact.registration, cancellation.lines[0].seats[0]
-    books.decide(commands.ChangeAnswers(before.id, before.person, before.box, form_version=1))
+    registration, cancelled_ticket = books.facts[-1].fact.registration, cancellation.lines[0].seats[0]
+    books.decide(
+        commands.ChangeAnswers(registration.id, registration.person, registration.box, form_version=1)
+    )
     second_cancellation = replace(second, number=4, cancels=True, about=second.name)
-    lines = (replace(second.lines[0], seats=(number,)),)
+    lines = (replace(second.lines[0], seats=(cancelled_ticket,)),)
     assert "on a new invoice" in violations(
         books, first, cancellation, second, second_cancellation, replace(second, number=5, lines=lines)
     )
@@ -85,23 +90,23 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
     After a ticket transfer, they must match by the end of the run.
     """
-    books = Books(NEWEST_RULES)
-    ada = books.register("std", "std", "std")
-    books.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
-    first, *_ = books.decide(commands.Cancel(ada.id, seat=1)).registration.invoices
-    assert "add up to 300, and it is charged 200" in violations(books, first)
-    bob = books.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1"), seat=2)).registration
-    assert not list(check_order_invoices(books.facts))
-    books.decide(commands.Cancel(bob.id))
-    assert not list(check_invoices(books.facts))
-    assert "add up to 200, and it is charged 100" in "\n".join(check_order_invoices(books.facts))
+    recorder = Books(NEWEST_RULES)
+    ada = recorder.register("std", "std", "std")
+    recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    first, *_ = recorder.decide(commands.Cancel(ada.id, seat=1)).registration.invoices
+    assert "add up to 300, and it is charged 200" in violations(recorder, first)
+    bob = recorder.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1"), seat=2)).registration
+    assert not list(check_order_invoices(recorder.facts))
+    recorder.decide(commands.Cancel(bob.id))
+    assert not list(check_invoices(recorder.facts))
+    assert "add up to 200, and it is charged 100" in "\n".join(check_order_invoices(recorder.facts))
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
-    books, invoice_request = Books(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
-    held = books.register("std")
-    books.pay(held, 100)
-    paid = books.facts[-1].fact.registration
+    recorder, invoice_request = Books(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
+    held = recorder.register("std")
+    recorder.pay(held, 100)
+    paid = recorder.facts[-1].fact.registration
     assert not list(missing_invoices([replace(held, invoice_wish=invoice_request)]))
     assert not list(missing_invoices([paid]))
     (violation,) = missing_invoices([replace(paid, invoice_wish=invoice_request)])

@@ -3,8 +3,7 @@ decisions.
 
 Each command in the log gets one decision at its offset, which produces consecutively numbered facts (domain
 events). A relay publishes committed facts. The head records the next offset and fact number, the relay's
-progress, and the owning process with its term (a fencing token). `monitor.head(head, 10, 4)` checks a head
-against 10 stored decisions and 4 facts.
+progress, and the owning process with its term (a fencing token).
 """
 
 from __future__ import annotations
@@ -39,7 +38,15 @@ def decision(offset: int, **changes: object) -> Decision:
 def fact(seq: int) -> NumberedFact:
     """Return the fact produced by the decision at offset `seq - 1`."""
     body = Fact(FactKind.RULES_ADOPTED, "", "acme")
-    return NumberedFact(0, seq, seq - 1, f"cmd_{seq - 1}", 1_000 + seq - 1, "", body)
+    return NumberedFact(
+        partition=0,
+        seq=seq,
+        offset=seq - 1,
+        command=f"cmd_{seq - 1}",
+        log_time_ms=1_000 + seq - 1,
+        trace="",
+        fact=body,
+    )
 
 
 def violations(decisions: list[Decision], fact_count: int) -> str:
@@ -57,43 +64,45 @@ def test_valid_partition_has_no_violations():
     """A repeated command id is a duplicate if its fingerprint (body hash) matches, and else a reused key."""
     repeated = decision(2, outcome=Outcome.DUPLICATE, command="cmd_0", original=0, facts=0, first_seq=0)
     reused = decision(3, outcome=Outcome.KEY_REUSED, command="cmd_0", original=0, facts=0, first_seq=0)
-    assert violations([decision(0), decision(1), repeated, replace(reused, fingerprint="g")], 2) == ""
+    assert (
+        violations([decision(0), decision(1), repeated, replace(reused, fingerprint="g")], fact_count=2) == ""
+    )
 
 
 def test_gap_in_decision_offsets_is_reported():
-    assert "found instead of 1" in violations([decision(0), decision(2)], 2)
+    assert "found instead of 1" in violations([decision(0), decision(2)], fact_count=2)
 
 
 def test_command_decided_twice_is_reported():
-    assert "was decided at 0 already" in violations([decision(0), decision(1, command="cmd_0")], 2)
+    assert "was decided at 0 already" in violations([decision(0), decision(1, command="cmd_0")], fact_count=2)
 
 
 def test_duplicate_with_wrong_original_other_body_or_facts_is_reported():
     wrong_original = decision(1, outcome=Outcome.DUPLICATE, command="cmd_0", original=7, facts=0)
-    assert "repeats 7" in violations([decision(0), wrong_original], 1)
+    assert "repeats 7" in violations([decision(0), wrong_original], fact_count=1)
     other_body = decision(1, outcome=Outcome.DUPLICATE, command="cmd_0", original=0, facts=0, fingerprint="g")
-    assert "duplicate, which its body is not" in violations([decision(0), other_body], 1)
+    assert "duplicate, which its body is not" in violations([decision(0), other_body], fact_count=1)
     with_facts = decision(1, outcome=Outcome.DUPLICATE, command="cmd_0", original=0)
-    assert "led to 1 facts" in violations([decision(0), with_facts], 2)
+    assert "led to 1 facts" in violations([decision(0), with_facts], fact_count=2)
 
 
 def test_log_time_may_decrease_only_through_a_time_correction():
-    assert "runs back by 501 ms" in violations([decision(0), decision(1, log_time_ms=499)], 2)
+    assert "runs back by 501 ms" in violations([decision(0), decision(1, log_time_ms=499)], fact_count=2)
     corrected = decision(1, log_time_ms=499, kind="correct_time")
-    assert "runs back" not in violations([decision(0), corrected], 2)
+    assert "runs back" not in violations([decision(0), corrected], fact_count=2)
     duplicate = replace(corrected, outcome=Outcome.DUPLICATE)
-    assert "runs back" in violations([decision(0), duplicate], 2)
+    assert "runs back" in violations([decision(0), duplicate], fact_count=2)
 
 
 def test_rules_version_change_without_adoption_is_reported():
     adoption = decision(0, kind="adopt_rules")
-    assert violations([adoption, decision(1, rules_version=2)], 2).count("rules") == 0
-    assert "rules 2 after 1" in violations([decision(0), decision(1, rules_version=2)], 2)
+    assert violations([adoption, decision(1, rules_version=2)], fact_count=2).count("rules") == 0
+    assert "rules 2 after 1" in violations([decision(0), decision(1, rules_version=2)], fact_count=2)
 
 
 def test_missing_or_misnumbered_facts_are_reported():
-    assert "1 facts, decisions led to 2" in violations([decision(0), decision(1)], 1)
-    assert "its facts begin at 3" in violations([decision(0), decision(1, first_seq=3)], 2)
+    assert "1 facts, decisions led to 2" in violations([decision(0), decision(1)], fact_count=1)
+    assert "its facts begin at 3" in violations([decision(0), decision(1, first_seq=3)], fact_count=2)
     gap = PartitionRecords(partition=0, decisions=[decision(0)], facts=[fact(2)])
     assert "found instead of 1" in "\n".join(check_partition(gap))
 
@@ -101,7 +110,7 @@ def test_missing_or_misnumbered_facts_are_reported():
 def test_quarantined_command_is_reported():
     """A command is quarantined when deciding it raises an exception."""
     quarantined = decision(0, outcome=Outcome.QUARANTINED, facts=0, detail="KeyError: 'x'")
-    assert "KeyError" in violations([quarantined], 0)
+    assert "KeyError" in violations([quarantined], fact_count=0)
 
 
 HEAD = Head(
@@ -121,7 +130,7 @@ HEAD = Head(
 def healthy_monitor() -> LedgerMonitor:
     """Return a monitor that has observed one valid head."""
     monitor = LedgerMonitor()
-    assert list(monitor.head(HEAD, 10, 4)) == []
+    assert list(monitor.head(HEAD, decisions=10, facts=4)) == []
     return monitor
 
 
@@ -138,20 +147,20 @@ def healthy_monitor() -> LedgerMonitor:
     ],
 )
 def test_regressing_or_inconsistent_head_is_reported(changes, message):
-    assert message in "\n".join(healthy_monitor().head(replace(HEAD, **changes), 10, 4))
+    assert message in "\n".join(healthy_monitor().head(replace(HEAD, **changes), decisions=10, facts=4))
 
 
 def test_log_time_may_decrease_from_rules_version_3():
     """That version introduced the command that corrects a wrong clock."""
     earlier = replace(HEAD, log_time_ms=999, rules_version=3)
-    assert list(healthy_monitor().head(earlier, 10, 4)) == []
+    assert list(healthy_monitor().head(earlier, decisions=10, facts=4)) == []
 
 
 def test_commit_under_a_stale_term_is_reported():
     monitor = healthy_monitor()
-    assert list(monitor.committed(0, Term(epoch=1, revision=3))) == []
+    assert list(monitor.committed(partition=0, term=Term(epoch=1, revision=3))) == []
     assert "written under 1.2, while 1.3 owns it" in "\n".join(
-        monitor.committed(0, Term(epoch=1, revision=2))
+        monitor.committed(partition=0, term=Term(epoch=1, revision=2))
     )
 
 
@@ -172,20 +181,25 @@ def test_pool_above_its_ceiling_is_reported():
 def test_premature_publication_reply_or_relay_mark_is_reported():
     monitor = healthy_monitor()
     assert (
-        list(monitor.published(0, 4)) == list(monitor.replied(0, 9)) == list(monitor.relayed(0, 2, 2)) == []
+        list(monitor.published(partition=0, seq=4))
+        == list(monitor.replied(partition=0, offset=9))
+        == list(monitor.relayed(partition=0, seq=2, published=2))
+        == []
     )
-    assert "fact 5 was published, 4 are committed" in "\n".join(monitor.published(0, 5))
-    assert "offset 10 was answered" in "\n".join(monitor.replied(0, 10))
-    assert "marked as published up to 3, the topic has 2" in "\n".join(monitor.relayed(0, 3, 2))
+    assert "fact 5 was published, 4 are committed" in "\n".join(monitor.published(partition=0, seq=5))
+    assert "offset 10 was answered" in "\n".join(monitor.replied(partition=0, offset=10))
+    assert "marked as published up to 3, the topic has 2" in "\n".join(
+        monitor.relayed(partition=0, seq=3, published=2)
+    )
 
 
 def test_failover_that_loses_a_published_fact_or_sent_reply_is_reported():
     monitor = healthy_monitor()
-    assert list(monitor.replied(0, 7)) + list(monitor.published(0, 3)) == []
-    behind = replace(HEAD, next_offset=8, next_seq=4, relayed_seq=1)
+    assert list(monitor.replied(partition=0, offset=7)) + list(monitor.published(partition=0, seq=3)) == []
+    standby_head = replace(HEAD, next_offset=8, next_seq=4, relayed_seq=1)
     pool = Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)
-    assert list(monitor.failed_over([behind], [pool])) == []
-    assert list(monitor.head(behind, 8, 3)) + list(monitor.pools([pool])) == []
-    message = "\n".join(monitor.failed_over([replace(behind, next_offset=7, next_seq=3)], []))
+    assert list(monitor.failed_over([standby_head], [pool])) == []
+    assert list(monitor.head(standby_head, decisions=8, facts=3)) + list(monitor.pools([pool])) == []
+    message = "\n".join(monitor.failed_over([replace(standby_head, next_offset=7, next_seq=3)], []))
     assert "offset 7 was answered, and a failover lost it" in message
     assert "fact 3 was published, and a failover lost it" in message

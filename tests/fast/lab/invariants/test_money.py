@@ -61,11 +61,11 @@ def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(books
 
 
 def test_charge_for_a_cancelled_event_is_reported_until_settled():
-    books = Books(NEWEST_RULES)
-    anna = books.register("std")
-    books.decide(commands.CancelEvent())
-    assert list(check_cancelled_events(books.facts)) == [
+    recorder = Books(NEWEST_RULES)
+    anna = recorder.register("std")
+    recorder.decide(commands.CancelEvent())
+    assert list(check_cancelled_events(recorder.facts)) == [
         f"{anna.id} is still charged 100 for a cancelled event"
     ]
-    books.decide(commands.SettleAccount(anna.id), actor=Actor.SYSTEM)
-    assert not list(check_cancelled_events(books.facts))
+    recorder.decide(commands.SettleAccount(anna.id), actor=Actor.SYSTEM)
+    assert not list(check_cancelled_events(recorder.facts))

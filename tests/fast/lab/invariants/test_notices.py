@@ -86,12 +86,14 @@ def test_missing_duplicate_and_unexpected_notices_are_reported():
 
 def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
-    books = Books(NEWEST_RULES)
-    ada = books.register("std")
-    books.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
-    books.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1")))
-    books.decide(commands.Cancel(ada.id))
-    *_, last = wrong_notice_counts(books.facts, [notice_state(seq=books.facts[-1].seq, recipient="bob")])
+    recorder = Books(NEWEST_RULES)
+    ada = recorder.register("std")
+    recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    recorder.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1")))
+    recorder.decide(commands.Cancel(ada.id))
+    *_, last = wrong_notice_counts(
+        recorder.facts, [notice_state(seq=recorder.facts[-1].seq, recipient="bob")]
+    )
     assert "(registration.cancelled): 1 notices for 2 recipients" in last
 
 
@@ -120,27 +122,29 @@ def test_deliveries_that_contradict_the_notice_state_are_reported():
 
 
 def test_recorded_result_of_a_stale_claim_is_reported():
-    """The dictionaries hold the notice's fencing token before and after the result was submitted."""
+    """`before` and `after` hold the notice's fencing token, which rises if the result is recorded."""
     late = Result("ntc_1", fence=1, status=NoticeStatus.ACCEPTED, detail="", at_ms=0)
-    assert list(stale_results([late], {"ntc_1": 1}, {"ntc_1": 2})) == []
-    assert list(stale_results([late], {"ntc_1": 2}, {"ntc_1": 2})) == []
-    violations = "\n".join(stale_results([late], {"ntc_1": 2}, {"ntc_1": 3}))
+    assert list(stale_results([late], before={"ntc_1": 1}, after={"ntc_1": 2})) == []
+    assert list(stale_results([late], before={"ntc_1": 2}, after={"ntc_1": 2})) == []
+    violations = "\n".join(stale_results([late], before={"ntc_1": 2}, after={"ntc_1": 3}))
     assert "a result of claim 1 was recorded, and 2 is in force" in violations
 
 
 def test_claim_before_the_previous_lease_expires_is_reported():
-    """The dictionary holds the previous claim's (fencing token, lease end). The last argument is the time."""
+    """`leases` holds the previous claim's (fencing token, end in seconds)."""
     reclaimed = Claimed(notice_state().notice, attempt=2, fence=4)
-    assert list(early_claims([reclaimed], {}, 10.0)) == []
-    assert list(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 70.0)) == []
-    assert list(early_claims([reclaimed], {"ntc_1": (2, 70.0)}, 10.0)) == []
-    violations = "\n".join(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 10.0))
+    assert list(early_claims([reclaimed], leases={}, now_s=10.0)) == []
+    assert list(early_claims([reclaimed], leases={"ntc_1": (3, 70.0)}, now_s=70.0)) == []
+    assert list(early_claims([reclaimed], leases={"ntc_1": (2, 70.0)}, now_s=10.0)) == []
+    violations = "\n".join(early_claims([reclaimed], leases={"ntc_1": (3, 70.0)}, now_s=10.0))
     assert "notice ntc_1 was taken as lost 60.0 s before its lease was over" in violations
 
 
 def test_mail_must_be_marked_undelivered_exactly_when_rejected_or_bounced():
-    """The last two arguments are the ids of rejected mails and of bounced mails."""
     undelivered = [notice_state(status=NoticeStatus.REFUSED)]
-    assert not [*lost_mails(undelivered, {"ntc_1"}, ()), *lost_mails(undelivered, (), {"ntc_1"})]
-    assert "fault of the account" in next(lost_mails(undelivered, (), ()))
-    assert "shown as accepted" in next(lost_mails([notice_state()], (), {"ntc_1"}))
+    assert not [
+        *lost_mails(undelivered, refused={"ntc_1"}, bounced=()),
+        *lost_mails(undelivered, refused=(), bounced={"ntc_1"}),
+    ]
+    assert "fault of the account" in next(lost_mails(undelivered, refused=(), bounced=()))
+    assert "shown as accepted" in next(lost_mails([notice_state()], refused=(), bounced={"ntc_1"}))

@@ -117,8 +117,8 @@ def test_ticket_without_a_matching_payment_is_reported(paid_registration):
     assert "was not paid" in violations(
         paid_registration, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, PRICE_MINOR)
     )
-    free = replace(paid_registration, payment=replace(paid_registration.payment, paid_minor=0, money=UNSET))
-    assert f"tickets for {PRICE_MINOR}, and paid 0" in violations(free)
+    unpaid = replace(paid_registration, payment=replace(paid_registration.payment, paid_minor=0, money=UNSET))
+    assert f"tickets for {PRICE_MINOR}, and paid 0" in violations(unpaid)
 
 
 def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
@@ -126,42 +126,48 @@ def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
         paid_registration.id, paid_registration.person, -PRICE_MINOR, PAYMENT_REFERENCE, MoneySource.PROVIDER
     )
     partition.submit(refund, paid_registration.event)
-    gift = commands.Transfer(
+    transfer = commands.Transfer(
         paid_registration.id, "friend", paid_registration.box, paid_registration.seats[0].number
     )
-    giver, friend = (fact.registration for fact in partition.submit(gift, paid_registration.event).facts)
+    sender, recipient = (
+        fact.registration for fact in partition.submit(transfer, paid_registration.event).facts
+    )
     payment = PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, PRICE_MINOR)
-    assert list(check_online([payment], [giver, friend])) == []
-    assert "and paid 0" in violations(friend, payment)
+    assert list(check_online([payment], [sender, recipient])) == []
+    assert "and paid 0" in violations(recipient, payment)
 
 
 def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registration):
-    """The transferred ticket took its own money along, so it cannot account for the remainder."""
-    (seat,) = paid_registration.seats
-    returned = replace(seat, active=False, kept_minor=0)
-    transferred = replace(seat, number=seat.number + 1, active=False, passed_on=True)
-    ended = replace(paid_registration, status=RegistrationStatus.CANCELLED, seats=(returned, transferred))
+    """The transferred ticket's money went to its new holder, so the remaining money must be refunded."""
+    (ticket,) = paid_registration.seats
+    cancelled_ticket = replace(ticket, active=False, kept_minor=0)
+    transferred = replace(ticket, number=ticket.number + 1, active=False, passed_on=True)
+    ended = replace(
+        paid_registration, status=RegistrationStatus.CANCELLED, seats=(cancelled_ticket, transferred)
+    )
     assert "for tickets given back, and is kept" in violations(
         ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0)
     )
 
 
 def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_registration):
-    """`of_giver` marks the online payment as the previous holder's, so the organizer refunds the 500
-    manually.
+    """If the previous holder paid online (stored as `of_giver`), the organizer refunds the 500 manually.
 
     If one person made both payments, the refund must be online.
     """
-    (seat,), (online,) = paid_registration.seats, paid_registration.payment.money
-    seats = (seat, replace(seat, number=seat.number + 1, price_minor=500, active=False, kept_minor=0))
-    for of_giver in True, UNSET:
-        money = (replace(online, of_giver=of_giver), Money(MoneySource.BY_HAND, amount_minor=500))
-        payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=money)
+    (ticket,), (online,) = paid_registration.seats, paid_registration.payment.money
+    tickets = (ticket, replace(ticket, number=ticket.number + 1, price_minor=500, active=False, kept_minor=0))
+    for paid_by_previous_holder in True, UNSET:
+        payments = (
+            replace(online, of_giver=paid_by_previous_holder),
+            Money(MoneySource.BY_HAND, amount_minor=500),
+        )
+        payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=payments)
         report = violations(
-            replace(paid_registration, seats=seats, payment=payment),
+            replace(paid_registration, seats=tickets, payment=payment),
             PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0),
         )
-        assert ("is kept" in report) == (of_giver is UNSET)
+        assert ("is kept" in report) == (paid_by_previous_holder is UNSET)
 
 
 @pytest.mark.parametrize(("pot", "is_kept"), [(Pot.OWED, False), (Pot.SENDING, False), (Pot.FEE, True)])

@@ -47,7 +47,9 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
 
     assert violations() == []
     judgements.append(
-        partition.submit(commands.UsePass(visit_pass.id, "vis_1", date, 0), pass_event, actor=Actor.SYSTEM)
+        partition.submit(
+            commands.UsePass(visit_pass.id, "vis_1", date, starts_ms=0), pass_event, actor=Actor.SYSTEM
+        )
     )
     assert violations() == [f"{visit_pass.id}: the visit vis_1 is gone, and nobody has a seat for it"]
     judgements.append(partition.register(date, visit=PassVisit("vis_1", visit_pass.id)))

@@ -58,7 +58,15 @@ class EventHistory:
     def _numbered(self, fact: Fact) -> NumberedFact:
         state = self.partition.state
         seq = len(getattr(self, "facts", ())) + 1
-        return NumberedFact(0, seq, state.next_offset, f"cmd_{seq}", state.log_time_ms, "", fact)
+        return NumberedFact(
+            partition=0,
+            seq=seq,
+            offset=state.next_offset,
+            command=f"cmd_{seq}",
+            log_time_ms=state.log_time_ms,
+            trace="",
+            fact=fact,
+        )
 
 
 @pytest.fixture
@@ -79,7 +87,7 @@ def history() -> EventHistory:
             access_codes=(AccessCode("code", uses=1, categories=("speaker",)),),
             codes_by_category=True,
             payment=PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14)),
-            waitlist=Waitlist(9),
+            waitlist=Waitlist(size=9),
         )
     )
 
@@ -148,7 +156,7 @@ def test_waitlisting_despite_free_seats_is_reported(history: EventHistory):
 def test_without_payment_terms_a_half_paid_ticket_is_confirmed():
     tickets = (make_ticket_type("std", price_minor=100),)
     event_history = EventHistory(
-        event_spec(pools=(PoolSpec("main", capacity=1),), categories=tickets, waitlist=Waitlist(9))
+        event_spec(pools=(PoolSpec("main", capacity=1),), categories=tickets, waitlist=Waitlist(size=9))
     )
     first, second = event_history.register("std"), event_history.register("std")
     event_history.submit(commands.RecordPayment(second.id, second.person, amount_minor=50))

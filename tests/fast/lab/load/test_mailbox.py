@@ -22,14 +22,24 @@ from veltrix.lab.load.mailbox import (
 )
 from veltrix.lab.load.progress import NoProgress
 
-EVENT_RULES = EventRules("evt_1", {"house": 2}, {"standard": ("house",)}, exclusive=True)
+EVENT_RULES = EventRules(
+    "evt_1", capacities={"house": 2}, categories={"standard": ("house",)}, exclusive=True
+)
 
 
 def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, refusal: str = "") -> Attempt:
     """Return a decided request whose registration id is derived from the address."""
     name = email.partition("@")[0]
     registration = "" if refusal else f"reg_{name}"
-    answer = Answer(0, offset, registration, status, f"0.{offset}", (), refusal)
+    answer = Answer(
+        partition=0,
+        offset=offset,
+        registration=registration,
+        status=status,
+        arrival=f"0.{offset}",
+        seats=(),
+        refusal=refusal,
+    )
     outcome = Outcome.REFUSED if refusal else Outcome.ACCEPTED
     return Attempt(
         number=offset,

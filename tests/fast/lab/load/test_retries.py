@@ -83,13 +83,11 @@ async def test_request_counts_as_unanswered_once_when_retries_run_out():
 async def test_202_response_is_polled_until_the_decision_arrives():
     async with serving(Faults(undecided=3)) as (server, url), second_listener(server) as (_, second):
         report = await run_load_test(server, url, (second,))
-    followed = [attempt for attempt in report.history.attempts if attempt.settled_ns is not None]
-    assert followed
+    polled = [attempt for attempt in report.history.attempts if attempt.settled_ns is not None]
+    assert polled
     assert failed_checks(report) == {}
-    assert report.followed >= len(followed)
-    assert all(
-        attempt.settled_ns > attempt.received_ns and attempt.status_code == 202 for attempt in followed
-    )
+    assert report.followed >= len(polled)
+    assert all(attempt.settled_ns > attempt.received_ns and attempt.status_code == 202 for attempt in polled)
     assert any(line.outcome.endswith("after 202") for line in report.figures.lines)
 
 
@@ -163,7 +161,7 @@ async def test_impatient_share_of_clients_sends_prefer_wait_0():
 async def test_mails_of_all_spools_are_counted_once(tmp_path, monkeypatch):
     """The "untold" check counts people with the wrong number of mails: here one with none and one with two.
 
-    A spool is a directory of sent mails, and `telling_s` is how long to wait for them.
+    A spool is a directory of sent mails.
     """
     first, second = tmp_path / "one", tmp_path / "two"
     first.mkdir()

@@ -1,8 +1,8 @@
 """Tests of the load generator: request plans, schedules, connections, file limits and command output.
 
-A script is the sequence of requests of one simulated person. `serving` starts a fake server, whose `parties`
-are its registrations, and on which `Faults(lose=5)` loses every fifth. With `rate_per_s`, requests follow a
-fixed schedule (an open loop), and the run is invalid if the generator falls behind.
+A script is the sequence of requests of one simulated person. `serving` starts a fake server, on which
+`Faults(lose=5)` loses every fifth registration. With `rate_per_s`, requests follow a fixed schedule (an open
+loop), and the run is invalid if the generator falls behind.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ from veltrix.lab.load.plan import DOMAINS, Planner, draw_schedule
 from veltrix.lab.load.report import EXIT_UNUSABLE
 
 LOAD_EVENT = LoadEvent(
-    EventRules("evt_1", {"house": 10}, {"standard": ("house",)}, one_per_email=True),
+    EventRules("evt_1", capacities={"house": 10}, categories={"standard": ("house",)}, one_per_email=True),
     "Party",
     seats_per_registration=3,
 )
@@ -62,8 +62,8 @@ def test_singles_mix_sends_one_single_ticket_request_per_person():
 
 @pytest.mark.parametrize("gaps", list(Gaps))
 def test_schedule_is_reproducible_sorted_and_close_to_the_requested_rate(gaps):
-    schedule = draw_schedule(500.0, 4.0, gaps, seed=7)
-    assert schedule == draw_schedule(500.0, 4.0, gaps, seed=7)
+    schedule = draw_schedule(rate_per_s=500.0, duration_s=4.0, gaps=gaps, seed=7)
+    assert schedule == draw_schedule(rate_per_s=500.0, duration_s=4.0, gaps=gaps, seed=7)
     assert schedule == sorted(schedule)
     assert schedule[-1] < 4e9
     assert 1_800 < len(schedule) < 2_200
@@ -168,15 +168,15 @@ async def test_running_out_of_files_while_connecting_reduces_the_run(monkeypatch
 
 
 def test_the_file_limit_is_raised_to_the_hard_one():
-    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (min(256, before[1]), before[1]))
-        assert raise_file_limit() == before[1]
-        assert connections_allowed(50, before[1]) == 50
-        assert connections_allowed(before[1], before[1]) == before[1] - client.FILES_SPARE
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(256, hard_limit), hard_limit))
+        assert raise_file_limit() == hard_limit
+        assert connections_allowed(50, hard_limit) == 50
+        assert connections_allowed(hard_limit, hard_limit) == hard_limit - client.FILES_SPARE
         assert connections_allowed(10**6, None) == 10**6
     finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, before)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
 
 
 async def test_run_ends_with_unanswered_requests_when_the_server_dies():
@@ -190,7 +190,7 @@ async def test_run_ends_with_unanswered_requests_when_the_server_dies():
             return post(path, headers, body)
 
         server.post = die
-        base = LoadOptions(
+        options = LoadOptions(
             url=url,
             registrants=60,
             concurrency=5,
@@ -199,8 +199,8 @@ async def test_run_ends_with_unanswered_requests_when_the_server_dies():
             timeout_s=0.5,
         )
         await command.execute(LoadOptions(url=url, api_key=KEY, registrants=1))
-        event = f"{url}/v1/events/{server.spec['id']}"
-        report = await command.execute(replace(base, url=event))
+        event_url = f"{url}/v1/events/{server.spec['id']}"
+        report = await command.execute(replace(options, url=event_url))
     assert len(report.history.attempts) == 60
     unanswered = next(finding for finding in report.findings if finding.check == "unanswered")
     assert 40 <= unanswered.breaches <= 60
@@ -255,9 +255,11 @@ def test_invalid_url_is_rejected(url):
 async def test_missing_or_wrong_api_key_is_reported():
     async with serving() as (_, url):
         code, text = await run_command(LoadOptions(url=url))
-        assert (code, "veltrix key create" in text) == (EXIT_UNUSABLE, True)
+        assert code == EXIT_UNUSABLE
+        assert "veltrix key create" in text
         code, text = await run_command(LoadOptions(url=url, api_key="vk_wrong"))
-        assert (code, "401" in text) == (EXIT_UNUSABLE, True)
+        assert code == EXIT_UNUSABLE
+        assert "401" in text
 
 
 @pytest.mark.parametrize(

@@ -56,20 +56,20 @@ def simulate_runs(failure_profile: Profile, months: float = 4.0, runs: int = 10)
 
 
 def test_without_failures_nothing_is_late():
-    outcome = simulate(profile(), 1, 1.0)
+    outcome = simulate(profile(), seed=1, months=1.0)
     assert outcome.commands == pytest.approx(0.2 * MONTH_S, rel=0.01)
     assert (outcome.accepted, outcome.in_time, outcome.lost, outcome.doubled) == (1.0, 1.0, 0, 0)
 
 
 def test_outcome_is_determined_by_the_seed():
     ha = load("ha")
-    assert simulate(ha, 3, 6.0) == simulate(ha, 3, 6.0)
-    assert simulate(ha, 3, 6.0) != simulate(ha, 4, 6.0)
+    assert simulate(ha, seed=3, months=6.0) == simulate(ha, seed=3, months=6.0)
+    assert simulate(ha, seed=3, months=6.0) != simulate(ha, seed=4, months=6.0)
 
 
 def test_intake_outage_refuses_requests_whose_hold_time_runs_out():
     """Requests are held for 10 s, so a 100 s outage refuses 90% of those that arrive during it."""
-    outcome = simulate_runs(profile(failure(Stops.INTAKE, 1.0, 100.0)))
+    outcome = simulate_runs(profile(failure(Stops.INTAKE, every_days=1.0, length_s=100.0)))
     affected = outcome.failures * 20.0  # 0.2 commands per second for 100 s
     assert outcome.refused == pytest.approx(0.9 * affected, rel=0.05)
     assert outcome.decided_late == pytest.approx(0.09 * affected, rel=0.1), (
@@ -79,20 +79,26 @@ def test_intake_outage_refuses_requests_whose_hold_time_runs_out():
 
 def test_processing_outage_delays_decisions_but_refuses_nothing():
     """The log still accepts commands, and those from the outage's last second are decided in time."""
-    outcome = simulate_runs(profile(failure(Stops.DECIDING, 1.0, 20.0)))
+    outcome = simulate_runs(profile(failure(Stops.DECIDING, every_days=1.0, length_s=20.0)))
     assert outcome.refused == 0
     assert outcome.decided_late == pytest.approx(outcome.failures * 0.2 * 19.2, rel=0.1)
 
 
 def test_intake_stops_while_two_of_three_hosts_are_down():
     host_failure = failure(
-        Stops.NOTHING, 30.0, 0.0, repair_h=(24.0, 24.0, 24.0), group="hosts", units=3, needs=1
+        Stops.NOTHING,
+        every_days=30.0,
+        length_s=0.0,
+        repair_h=(24.0, 24.0, 24.0),
+        group="hosts",
+        units=3,
+        needs=1,
     )
     assert (
         simulate_runs(profile(host_failure)).refused
         < simulate_runs(profile(msgspec.structs.replace(host_failure, needs=2))).refused
     )
-    outcome = simulate_runs(profile(msgspec.structs.replace(host_failure, needs=2)), 12.0, 40)
+    outcome = simulate_runs(profile(msgspec.structs.replace(host_failure, needs=2)), months=12.0, runs=40)
     # Each host is down for p = 1/31 of the time, so two are down for 3 p² (1 - p) and all three for p³.
     share = 3 * (1 / 31) ** 2 * (30 / 31) + (1 / 31) ** 3
     assert outcome.refused / outcome.commands == pytest.approx(share, rel=0.25)
@@ -100,7 +106,7 @@ def test_intake_stops_while_two_of_three_hosts_are_down():
 
 def test_asynchronous_replication_loses_acknowledged_commands():
     """Each failure loses the last 5 s, which is one command at 0.2 commands per second."""
-    outcome = simulate_runs(profile(failure(Stops.INTAKE, 1.0, 0.0, loses_s=5.0)))
+    outcome = simulate_runs(profile(failure(Stops.INTAKE, every_days=1.0, length_s=0.0, loses_s=5.0)))
     assert outcome.lost == pytest.approx(outcome.failures, rel=0.1)
     assert outcome.wrong_notices == outcome.lost
 
@@ -109,7 +115,7 @@ def test_retries_without_deduplication_execute_commands_twice():
     without_dedupe = Behaviour(
         held_s=0, patience_s=30, dedupe=False, decided_late=0, decided_per_s=100, executed_late=1.0
     )
-    outage = failure(Stops.INTAKE, 1.0, 600.0, repeats_s=3.0)
+    outage = failure(Stops.INTAKE, every_days=1.0, length_s=600.0, repeats_s=3.0)
     outcome = simulate_runs(profile(outage, behaviour=without_dedupe))
     assert outcome.doubled > outcome.failures * 100
     assert outcome.timed_out == outcome.refused
@@ -121,7 +127,7 @@ def test_retries_without_deduplication_execute_commands_twice():
 
 def test_ha_profile_meets_the_objective_and_as_found_profile_does_not():
     """Profile "ha" is the shipped three-host cluster, and "as-found" a setup with manual failover."""
-    ha, as_found = simulate_runs(load("ha"), 6.0), simulate_runs(load("as-found"), 6.0)
+    ha, as_found = simulate_runs(load("ha"), months=6.0), simulate_runs(load("as-found"), months=6.0)
     assert ha.accepted >= 0.9999
     assert ha.in_time >= 0.999
     assert (ha.lost, ha.doubled, ha.wrong_notices, ha.timed_out) == (0, 0, 0, 0)
@@ -174,11 +180,14 @@ def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str
 def test_checkouts_fail_if_pages_do_not_wait_or_the_buyer_gives_up(length_s, pages_wait, failed):
     """A database failover can break a checkout (a "journey") although the API accepts every command.
 
-    A checkout has 5 steps in 180 s, and 0.2 begin per second. If steps fail for `w` seconds, 0.2 * min(5 * w,
-    w + 180) checkouts fail. `w` is the outage minus the tolerated wait: 21 - 10, or 600 - 60.
+    A checkout has 5 steps in 180 s, and 0.2 checkouts begin per second. If steps fail for `w` seconds, 0.2 *
+    min(5 * w, w + 180) checkouts fail. `w` is the outage minus the time that a step can wait: the buyer's
+    patience (60 s) if pages wait, and otherwise the server's hold time (10 s).
     """
     behaviour = msgspec.structs.replace(BEHAVIOUR, pages_wait=pages_wait)
-    outcome = simulate_runs(profile(failure(Stops.DECIDING, 10.0, length_s), behaviour=behaviour))
+    outcome = simulate_runs(
+        profile(failure(Stops.DECIDING, every_days=10.0, length_s=length_s), behaviour=behaviour)
+    )
     assert outcome.accepted == 1.0
     assert outcome.journeys_failed / outcome.failures == pytest.approx(failed, rel=0.01)
     assert outcome.journeys_delayed > outcome.journeys_failed

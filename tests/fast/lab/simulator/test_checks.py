@@ -72,19 +72,22 @@ def violations(*exchanges: Exchange) -> list[str]:
 
 def test_command_appended_despite_a_503_is_reported():
     """The retry at 3 s cannot explain the append at 2 s."""
-    assert "was turned away" in violations(registration_attempt(1.0), registration_attempt(3.0, 201))[0]
+    assert (
+        "was turned away"
+        in violations(registration_attempt(at_s=1.0), registration_attempt(at_s=3.0, status=201))[0]
+    )
 
 
 def test_retry_before_the_append_explains_the_appended_command():
-    assert violations(registration_attempt(1.0), registration_attempt(1.5, 201)) == []
-    assert violations(registration_attempt(1.0), registration_attempt(1.0, 201)) == []
+    assert violations(registration_attempt(at_s=1.0), registration_attempt(at_s=1.5, status=201)) == []
+    assert violations(registration_attempt(at_s=1.0), registration_attempt(at_s=1.0, status=201)) == []
 
 
 REGISTRATION_LINK = "r1link"
 
 
 def make_exchange(
-    at_s: float, path: str, status: int, answer: Any, method: str = "GET", key: str = ""
+    at_s: float, path: str, status: int, response_body: Any, method: str = "GET", key: str = ""
 ) -> Exchange:
     """Return an exchange whose response arrives after half a second."""
     number = round(at_s * 10)
@@ -99,7 +102,7 @@ def make_exchange(
         sent_s=at_s,
         received_s=at_s + 0.5,
         status=status,
-        answer=answer,
+        answer=response_body,
     )
 
 
@@ -108,8 +111,8 @@ def successful_registration() -> Exchange:
 
 
 def registration_read(at_s: float, version: int, query: str = "") -> Exchange:
-    answer = {"registration": {"version": version}}
-    return make_exchange(at_s, f"/v1/registrations/{REGISTRATION_LINK}{query}", 200, answer)
+    response_body = {"registration": {"version": version}}
+    return make_exchange(at_s, f"/v1/registrations/{REGISTRATION_LINK}{query}", 200, response_body)
 
 
 def availability_read(at_s: float, offset: int, free: int = 1) -> Exchange:
@@ -127,16 +130,17 @@ def test_404_for_an_acknowledged_registration_is_reported():
 
 
 def test_version_regression_is_reported_except_for_weak_reads_after_failover():
-    """The second argument, `[2.0]`, lists the times of database failovers in seconds."""
+    """`failovers_s` lists the times of database failovers in seconds."""
     strong = "?consistency=strong"
+    failovers_s = [2.0]
     assert (
         list(
             wrong_registration_reads(
                 [
                     successful_registration(),
-                    registration_read(1, 2),
-                    registration_read(2, 2),
-                    registration_read(3, 3),
+                    registration_read(at_s=1, version=2),
+                    registration_read(at_s=2, version=2),
+                    registration_read(at_s=3, version=3),
                 ]
             )
         )
@@ -144,21 +148,34 @@ def test_version_regression_is_reported_except_for_weak_reads_after_failover():
     )
     assert "gave version 1" in "\n".join(
         wrong_registration_reads(
-            [successful_registration(), registration_read(1, 2), registration_read(2, 1)]
+            [
+                successful_registration(),
+                registration_read(at_s=1, version=2),
+                registration_read(at_s=2, version=1),
+            ]
         )
     )
     assert (
         list(
             wrong_registration_reads(
-                [successful_registration(), registration_read(1, 2), registration_read(3, 1)], [2.0]
+                [
+                    successful_registration(),
+                    registration_read(at_s=1, version=2),
+                    registration_read(at_s=3, version=1),
+                ],
+                failovers_s,
             )
         )
         == []
     )
     assert "a strong read gave version 1" in "\n".join(
         wrong_registration_reads(
-            [successful_registration(), registration_read(1, 2, strong), registration_read(3, 1, strong)],
-            [2.0],
+            [
+                successful_registration(),
+                registration_read(at_s=1, version=2, query=strong),
+                registration_read(at_s=3, version=1, query=strong),
+            ],
+            failovers_s,
         )
     )
 
@@ -172,15 +189,17 @@ def test_regressing_or_inconsistent_seat_counts_are_reported():
         return "\n".join(wrong_seat_counts(reads, lost_s))
 
     assert "told seats as of 6 at 2.000 s, after 7" in report(
-        availability_read(1, 7), availability_read(2, 6)
+        availability_read(at_s=1, offset=7), availability_read(at_s=2, offset=6)
     )
-    assert "told seats as of" not in report(availability_read(1, 7), availability_read(3, 6), lost_s=(2.0,))
-    assert "'free': 2} of evt_1 at 1.000 s" in report(availability_read(1, 7, free=2))
+    assert "told seats as of" not in report(
+        availability_read(at_s=1, offset=7), availability_read(at_s=3, offset=6), lost_s=(2.0,)
+    )
+    assert "'free': 2} of evt_1 at 1.000 s" in report(availability_read(at_s=1, offset=7, free=2))
 
 
 def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
-    answer = {"location": "/v1/decisions/d1x", "decision": {"partition": 0, "offset": 0}}
-    submission = make_exchange(0, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1")
+    response_body = {"location": "/v1/decisions/d1x", "decision": {"partition": 0, "offset": 0}}
+    submission = make_exchange(0, "/v1/events/evt_1/registrations", 202, response_body, "POST", "key-1")
     refused = Decision(
         partition=0,
         offset=0,
@@ -195,7 +214,9 @@ def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
 
     def report(status: int) -> str:
         return "\n".join(
-            wrong_receipts([submission, make_exchange(1, "/v1/decisions/d1x", status, answer)], partitions)
+            wrong_receipts(
+                [submission, make_exchange(1, "/v1/decisions/d1x", status, response_body)], partitions
+            )
         )
 
     assert report(202) == report(409) == ""
@@ -207,11 +228,12 @@ def test_arrivals_come_from_undecided_submissions_but_not_from_reads():
     """An arrival is a command's log offset, with the times when the command was first sent and the offset
     became known.
     """
-    answer = {"decision": {"partition": 1, "offset": 7}}
+    response_body = {"decision": {"partition": 1, "offset": 7}}
     submissions = [
-        make_exchange(at_s, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1") for at_s in (1, 2)
+        make_exchange(at_s, "/v1/events/evt_1/registrations", 202, response_body, "POST", "key-1")
+        for at_s in (1, 2)
     ]
-    arrivals = arrivals_of([*submissions, make_exchange(3, "/v1/decisions/d1x", 200, answer)])
+    arrivals = arrivals_of([*submissions, make_exchange(3, "/v1/decisions/d1x", 200, response_body)])
     assert [(arrival.offset, arrival.sent_ns, arrival.known_ns) for arrival in arrivals[1]] == [
         (7, 1_000_000_000, 1_500_000_000),
         (7, 1_000_000_000, 2_500_000_000),

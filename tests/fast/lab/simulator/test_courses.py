@@ -24,7 +24,7 @@ def test_course_invariants_hold_under_faults(full: bool):
 
 
 def test_saved_course_scenario_replays_identically():
-    first = run(next(seeds_with(["courses"])), 4.0)
+    first = run(next(seeds_with(["courses"])), seconds=4.0)
     assert first.plan is not None
     saved = from_text(to_text(Scenario(first.plan, found="nothing")))
     assert run_plan(saved.plan).digest == first.digest

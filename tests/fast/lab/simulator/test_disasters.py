@@ -28,7 +28,7 @@ def test_invariants_hold_after_a_disaster(disaster: str, full: bool):
 
 
 def test_saved_restore_scenario_replays_identically():
-    first = run(next(seeds_with(["restore"])), 2.0)
+    first = run(next(seeds_with(["restore"])), seconds=2.0)
     assert first.plan is not None
     saved = from_text(to_text(Scenario(first.plan, found="nothing")))
     assert run_plan(saved.plan).digest == first.digest

@@ -23,7 +23,7 @@ def test_draw_invariants_hold_under_faults(full: bool):
 
 
 def test_saved_draw_scenario_replays_identically():
-    first = run(next(seeds_with(["draws"])), 4.0)
+    first = run(next(seeds_with(["draws"])), seconds=4.0)
     assert first.plan is not None
     saved = from_text(to_text(Scenario(first.plan, found="nothing")))
     assert run_plan(saved.plan).digest == first.digest

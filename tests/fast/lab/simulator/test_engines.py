@@ -36,6 +36,12 @@ def empty_batch(term: Term, old: int = 0, new: int = 0) -> Changes:
     )
 
 
+async def end_offset(log: SimLog) -> int:
+    """Return the offset after the last visible record of partition 0."""
+    _, end = await log.bounds(0)
+    return end
+
+
 def test_lost_request_and_lost_response_both_raise_outcome_unknown():
     """The log stays empty after the lost request, but has the record after the lost response."""
     cluster = empty_cluster()
@@ -48,7 +54,7 @@ def test_lost_request_and_lost_response_both_raise_outcome_unknown():
             with pytest.raises(OutcomeUnknown):
                 await log.append(0, Record(b"value"))
             setattr(behaviour, name, 0.0)
-            ends.append((await log.bounds(0))[1])
+            ends.append(await end_offset(log))
         return ends
 
     assert run_on_cluster(cluster, main) == [0, 1]
@@ -73,7 +79,7 @@ def test_power_loss_drops_only_unacknowledged_appends():
             results = await asyncio.gather(*in_flight, return_exceptions=True)
             assert all(isinstance(result, OutcomeUnknown) for result in results)
             await log.append(0, Record(b"last"))
-            records = await log.read(0, 0, 100, 0)
+            records = await log.read(partition=0, offset=0, max_records=100, wait_s=0)
             assert records[first.offset].value == b"acknowledged"
             assert [record.offset for record in records] == list(range(len(records)))
             assert records[-1].value == b"last"
@@ -84,7 +90,7 @@ def test_power_loss_drops_only_unacknowledged_appends():
 
 
 def test_acknowledging_before_sync_loses_acknowledged_records():
-    cluster = empty_cluster(3)
+    cluster = empty_cluster(seed=3)
 
     async def main() -> tuple[int, int]:
         log, engine = SimLog(cluster.engines), cluster.engines.log
@@ -92,7 +98,7 @@ def test_acknowledging_before_sync_loses_acknowledged_records():
         acknowledged = [(await log.append(0, Record(b"%d" % n))).offset for n in range(20)]
         engine.change_leader()
         await asyncio.sleep(2)
-        return len(acknowledged), (await log.bounds(0))[1]
+        return len(acknowledged), await end_offset(log)
 
     acknowledged, stored = run_on_cluster(cluster, main)
     assert stored < acknowledged
@@ -100,21 +106,21 @@ def test_acknowledging_before_sync_loses_acknowledged_records():
 
 
 def test_new_leader_briefly_lags_and_has_a_different_clock():
-    cluster = empty_cluster(4)
+    cluster = empty_cluster(seed=4)
 
     async def main() -> tuple[list[int], bool]:
         log = SimLog(cluster.engines)
         before = [await log.append(0, Record(b"x")) for _ in range(10)]
         cluster.engines.log.change_leader()
-        ends = [(await log.bounds(0))[1]]
+        ends = [await end_offset(log)]
         await asyncio.sleep(2)
-        ends.append((await log.bounds(0))[1])
+        ends.append(await end_offset(log))
         after = await log.append(0, Record(b"y"))
         return ends, abs(after.append_ms - before[-1].append_ms) > 3_000
 
-    (at_first, later), another_clock = run_on_cluster(cluster, main)
-    assert at_first < later == 10
-    assert another_clock
+    (end_after_election, end_after_catch_up), clock_differs = run_on_cluster(cluster, main)
+    assert end_after_election < end_after_catch_up == 10
+    assert clock_differs
 
 
 @pytest.mark.parametrize(
@@ -288,7 +294,7 @@ def test_waiter_gets_the_grant_even_if_the_watch_event_was_compacted():
 
 def test_clogged_requests_are_delivered_late_and_reordered():
     """A clogged network link buffers its messages until it is unclogged."""
-    orders: set[tuple[bytes, ...]] = set()
+    arrival_orders: set[tuple[bytes, ...]] = set()
     for seed in range(5):
         cluster = empty_cluster(seed)
 
@@ -298,14 +304,16 @@ def test_clogged_requests_are_delivered_late_and_reordered():
             appends = [asyncio.create_task(log.append(0, Record(b"%d" % n))) for n in range(4)]
             results = await asyncio.gather(*appends, return_exceptions=True)
             assert all(isinstance(result, OutcomeUnknown) for result in results)
-            assert cluster.engines.log.shown == [0, 0]
+            assert cluster.engines.log.shown == [0, 0], "neither partition has a visible record"
             cluster.network.unclog("tester", "log")
             return tuple(
-                record.value for record in await log.read(0, 0, 10, 1.0) + await log.read(0, 1, 10, 1.0)
+                record.value
+                for record in await log.read(partition=0, offset=0, max_records=10, wait_s=1.0)
+                + await log.read(partition=0, offset=1, max_records=10, wait_s=1.0)
             )
 
-        orders.add(run_on_cluster(cluster, main)[:4])
-    assert len(orders) > 1
+        arrival_orders.add(run_on_cluster(cluster, main)[:4])
+    assert len(arrival_orders) > 1
 
 
 def test_network_duplicates_feed_messages_but_not_requests():
@@ -318,6 +326,6 @@ def test_network_duplicates_feed_messages_but_not_requests():
         await feed.publish(0, [], 7)
         await log.append(0, Record(b"once"))
         await asyncio.sleep(1)
-        return len(batches._batches), (await log.bounds(0))[1]
+        return len(batches._batches), await end_offset(log)
 
     assert run_on_cluster(cluster, main) == (2, 1)

@@ -66,7 +66,7 @@ def idempotency_key_except_for_added_tickets(request):
 
 def test_invariants_hold_for_errands_under_faults(full: bool):
     for seed in islice(seeds_with(["errands"], FIRST_ERRANDS_SEED), 20 if full else 1):
-        assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
+        assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
 
 
 @pytest.mark.slow
@@ -86,5 +86,5 @@ def test_operations_without_an_errand_are_covered_by_other_clients(feature, monk
     monkeypatch.setattr("veltrix.lab.simulator.cluster.NoMeters", lambda: meters)
     for seed in islice(seeds_with([feature], FIRST_RESERVED_SEATS_SEED), 30):
         if missing:
-            assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
+            assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
     assert missing == set()

@@ -64,7 +64,7 @@ def is_healthy(cluster: Cluster) -> bool:
 
 @pytest.mark.parametrize("name", sorted(FAULTS))
 def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
-    cluster = empty_cluster(2)
+    cluster = empty_cluster(seed=2)
     context = FaultContext(cluster, cluster.channel)
 
     async def main() -> None:
@@ -82,11 +82,11 @@ def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
 @pytest.mark.parametrize("name", sorted(FAULTS))
 def test_each_fault_cleans_up_when_cancelled(name: str):
     """Crashed hosts are the exception: `calm()` normally restarts them."""
-    cluster = empty_cluster(3)
+    cluster = empty_cluster(seed=3)
     context = FaultContext(cluster, cluster.channel)
 
     async def main() -> None:
-        await start_hosts(cluster, 1)
+        await start_hosts(cluster, per_kind=1)
         task = asyncio.create_task(FAULTS[name]().happen(context, Random(1)))
         await asyncio.sleep(0.05)
         task.cancel()
@@ -102,7 +102,7 @@ def test_each_fault_cleans_up_when_cancelled(name: str):
 
 def scheduled_strikes(only: set[int] | None) -> list[str]:
     """Return the strikes drawn in 20 seconds. `only` limits which of them are executed."""
-    cluster = empty_cluster(5)
+    cluster = empty_cluster(seed=5)
     cluster.channel = UnreliableMailbox(cluster, Random(1))
 
     async def main() -> list[str]:
@@ -130,7 +130,7 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
         cluster = empty_cluster(seed)
 
         async def main(cluster: Cluster = cluster, seed: int = seed) -> dict[str, str]:
-            await start_hosts(cluster, 3)
+            await start_hosts(cluster, per_kind=3)
             nemesis = Nemesis(cluster, Chance(seed).stream("nemesis"), cluster.channel)
             nemesis_task = asyncio.create_task(nemesis.inject_faults())
             await asyncio.sleep(5)
@@ -146,7 +146,7 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
             assert healthy_hosts
             assert all(host.process is not None and not host.process.paused for host in healthy_hosts)
         names = {name for pair in cluster.network.cuts for name in pair}
-        assert names & set(cluster.hosts) <= set(broken)
+        assert names & set(cluster.hosts) <= set(broken), "only broken hosts stay disconnected"
         cuts = cluster.network.cuts
         assert all(((host, "ledger") in cuts) == ((host, "documents") in cuts) for host in broken)
         assert all(server.up for server in cluster.engines.servers.values())
@@ -162,7 +162,7 @@ def test_make_due_by_shortens_only_long_notice_backoffs():
 
     async def main() -> list[int | None]:
         await plan(notices, notice(1, "anna"), notice(1, "bert"))
-        first, second = await notices.claim(1_000, 2, 100)
+        first, second = await notices.claim(now_ms=1_000, limit=2, lease_ms=100)
         await notices.finish(
             [result(first, NoticeStatus.PENDING, 3_600_000), result(second, NoticeStatus.PENDING, 5_000)]
         )
@@ -207,13 +207,14 @@ def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
         monkeypatch.setattr(nemesis, "ENABLED_SHARE", enabled_share)
         monkeypatch.setattr(plans, "MEAN_PAUSE_S", pause_s)
         monkeypatch.setattr(workload, "ORGANIZER_SHARE", organizer_share)
-        result = run(seed, 10.0)
+        result = run(seed, seconds=10.0)
         assert result.complaints == []
-        if number >= len(known_runs) and missed & set(result.reached) and not full:
+        is_new_useful_seed = number >= len(known_runs) and missed & set(result.reached)
+        if is_new_useful_seed and not full:
             record_property("add to SWEEPS", f"seed {seed} of the sweep with {pause_s} s between faults")
         missed -= set(result.reached)
         sites = [site for site in SITES if f"site {site}" in missed]
-        if sites and len(sites) == len(missed):  # some are rare, and need not wait for a lucky seed
+        if sites and len(sites) == len(missed):  # only rare sites remain, so force them on
             result = rerun_with_sites(result.plan, sites)
             assert result.complaints == []
             missed -= set(result.reached)

@@ -13,4 +13,4 @@ from veltrix.lab.simulator.explore import FIRST_RESERVED_SEATS_SEED, run, seeds_
 def test_reserved_seat_invariants_hold_under_faults(full: bool):
     """`make mutants` verifies that such runs detect deliberate bugs in seat reservation."""
     for seed in islice(seeds_with(["spots"], FIRST_RESERVED_SEATS_SEED), 20 if full else 3):
-        assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
+        assert run(seed, seconds=10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"

@@ -21,20 +21,22 @@ def large_plan() -> Plan:
 
 
 def test_shrinking_keeps_exactly_what_the_failure_needs():
-    needed = ({3, 17}, {5, 6, 80}, {"desk.give_up"})
+    needed_faults = {3, 17}
+    needed_clients = {5, 6, 80}
+    needed_sites = {"desk.give_up"}
 
     def fails(candidate: Plan) -> bool:
         return (
-            needed[0] <= {strike.number for strike in candidate.strikes}
-            and needed[1] <= {visit.number for visit in candidate.visits}
-            and needed[2] <= {site for site, _ in candidate.sites}
+            needed_faults <= {strike.number for strike in candidate.strikes}
+            and needed_clients <= {visit.number for visit in candidate.visits}
+            and needed_sites <= {site for site, _ in candidate.sites}
         )
 
     shrinker = Shrinker(fails)
     shrunk = shrinker.shrink(large_plan())
-    assert {strike.number for strike in shrunk.strikes} == needed[0]
-    assert {visit.number for visit in shrunk.visits} == needed[1]
-    assert {site for site, _ in shrunk.sites} == needed[2]
+    assert {strike.number for strike in shrunk.strikes} == needed_faults
+    assert {visit.number for visit in shrunk.visits} == needed_clients
+    assert {site for site, _ in shrunk.sites} == needed_sites
     assert 8.0 < shrunk.seconds < 9.0  # the last needed fault, number 17, occurs at 8.5 s
     assert shrinker.tried < 200
 

@@ -37,7 +37,7 @@ class FakeCluster:
     async def request(self, _: str, host: Any, *arguments: Any) -> SimResponse | None:
         self.request_times_s.append(self.loop.time())
         if host.name == "dead":
-            await asyncio.sleep(arguments[-1])
+            await asyncio.sleep(arguments[-1])  # the request's timeout
             return None
         return self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
 
