@@ -43,7 +43,7 @@ async def test_calibration_measures_a_positive_cost_for_every_step(tmp_path):
         LocalPlatform.start, tmp_path, environment={"VELTRIX_HTTP_PROCESSES": "1"}
     )
     try:
-        costs = await measure_costs(platform, platform.new_key("plan", ("write", "admin")), 40)
+        costs = await measure_costs(platform, platform.new_key("plan", ("write", "admin")), people=40)
     finally:
         platform.stop()
     orders = (costs.refusal, costs.free_order, costs.paid_order, costs.online_payment)

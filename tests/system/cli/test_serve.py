@@ -106,9 +106,9 @@ def test_metrics_show_usage_and_limit_of_every_bounded_resource(serving):
         "client_addresses",
     }
     processing = {"relay_buffer_facts", "feed_queue_batches"}
-    wanted = registration | processing | {"mails_in_flight", "webhooks_in_flight", "spans_waiting"}
+    expected_bounds = registration | processing | {"mails_in_flight", "webhooks_in_flight", "spans_waiting"}
     for metric in ("veltrix_bound_used", "veltrix_bound_max"):
-        assert set(re.findall(rf'{metric}{{bound="(\w+)"}}', page)) == wanted
+        assert set(re.findall(rf'{metric}{{bound="(\w+)"}}', page)) == expected_bounds
 
 
 def test_low_open_file_limit_is_logged_with_a_remedy(serving):
@@ -205,7 +205,7 @@ def test_key_create_and_audit_work_while_the_platform_runs(run_in_process, servi
 
 
 def test_second_interrupt_exits_immediately_with_code_130(tmp_path):
-    code = """
+    script = """
 import asyncio
 from veltrix.cli.serve import run_until_signal
 
@@ -220,13 +220,17 @@ async def platform():
 run_until_signal(platform(), lambda second: print("stopping", second, flush=True))
 """
     process = subprocess.Popen(
-        [sys.executable, "-c", code], env=environment(tmp_path), stdout=subprocess.PIPE, text=True
+        [sys.executable, "-c", script], env=environment(tmp_path), stdout=subprocess.PIPE, text=True
     )
     assert process.stdout is not None
-    for expected, number in (("up", signal.SIGINT), ("draining", signal.SIGTERM), (None, signal.SIGINT)):
+    for expected, signal_number in (
+        ("up", signal.SIGINT),
+        ("draining", signal.SIGTERM),
+        (None, signal.SIGINT),
+    ):
         while expected is not None and process.stdout.readline() != f"{expected}\n":
             pass
-        process.send_signal(number)
+        process.send_signal(signal_number)
     out, _ = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 130
     assert out.endswith("stopping True\n")

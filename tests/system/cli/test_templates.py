@@ -45,9 +45,12 @@ async def test_template_command_errors_are_explained_without_a_traceback(
     assert "Error: text: line 1: repeats something 1000000000 times\n" in out
     assert "repeat at most 1000 times" in out
     code, out = await shared_platform.run("template", "show", "reminder", "en", *connection)
-    assert (code, "No such template" in out) == (1, True)
+    assert code == 1
+    assert "No such template" in out
     code, out = await shared_platform.run("template", "list", "--url", shared_platform.url)
-    assert (code, "VELTRIX_KEY" in out) == (3, True)
+    assert code == 3
+    assert "VELTRIX_KEY" in out
     code, out = await shared_platform.run("template", "list", "--url", "http://127.0.0.1:1", "--key", key)
-    assert (code, "cannot reach" in out) == (3, True)
+    assert code == 3
+    assert "cannot reach" in out
     assert "Traceback" not in out

@@ -30,7 +30,7 @@ from veltrix.lab.cluster.tools import CHECKOUT, EngineMissing, Tools
 FLOWS = SUPPORT / "clients" / "flows"
 SPECTRAL_CONFIG = "extends: ['spectral:oas']\n"
 GENERATOR_JAR = "import openapi_generator_cli as cli; print(cli.__path__[0] + '/openapi-generator.jar')"
-# Without tests and pages, which take most of the time and are not used.
+# Skip the generated tests and documentation, which take most of the time and are not used.
 GENERATOR_PROPERTIES = (
     "apis=Events:Registrations:Organizing,models,supportingFiles,"
     "apiTests=false,modelTests=false,apiDocs=false,modelDocs=false"
@@ -162,12 +162,12 @@ async def test_documented_order_sync_matches_the_export_after_crashes(workspace,
         assert len(exported) > 45  # more than half of the 90 buyers finish before the kills
         assert by_id(copied) == by_id(exported)
 
-    for first in (0, 30, 60):
+    for first_buyer in (0, 30, 60):
         copier = await start_copying()
         assert await copier.stdout.readline()  # it has stored a page
-        if first == 30:
+        if first_buyer == 30:
             copier.kill()
-        await sell_until_killed(platform, key, event, range(first, first + 30))
+        await sell_until_killed(platform, key, event, range(first_buyer, first_buyer + 30))
         await copier.communicate()
         await platform.start()
     async with platform.organizer(key) as client:
@@ -178,8 +178,10 @@ async def test_documented_order_sync_matches_the_export_after_crashes(workspace,
 
 def by_id(rows):
     """Index JSON rows by id, normalizing timestamps, which the generated client formats differently."""
-    instant = re.compile(r'\d{4}-\d\d-\d\dT[^"]+')
-    texts = (instant.sub(lambda match: datetime.fromisoformat(match[0]).isoformat(), row) for row in rows)
+    timestamp_pattern = re.compile(r'\d{4}-\d\d-\d\dT[^"]+')
+    texts = (
+        timestamp_pattern.sub(lambda match: datetime.fromisoformat(match[0]).isoformat(), row) for row in rows
+    )
     return {row["id"]: row for row in map(json.loads, texts)}
 
 
@@ -207,7 +209,7 @@ def test_typescript_client_compiles_strictly_and_completes_the_flow(workspace, s
 
 @pytest.mark.parametrize("name", ["first_event.py", "first_event.mjs"])
 def test_the_first_event_of_a_stream_has_data(workspace, server, name):
-    """httpx-sse and eventsource yield the seats as the first event, and nothing before."""
+    """The SSE clients httpx-sse and eventsource must yield no empty event before the seat counts."""
     program = workspace.python if name.endswith("py") else workspace.node
     url = f"{server.url}/v1/events/{server.event}/seats/stream"
     first = json.loads(workspace.run(program, workspace.copy_flow(name), url))

@@ -2,7 +2,7 @@
 
 One registration (HTTP) process at a time checks for problems, and sends a heartbeat to the fake chat server
 after each check. Stopping the processing service leaves requests undecided, which raises an alert about their
-log partition. A process's `watch` attribute is its base URL.
+log partition.
 """
 
 import pytest

@@ -1,7 +1,7 @@
 """Tests that a cluster follows the majority of its clocks, and reports a process whose clock is wrong.
 
 The ticker is the service that expires holds (temporary reservations). `wrong_clock` shifts a process's clock
-by the seconds in a file. A process's `watch` attribute is its base URL.
+by the seconds in a file.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
     [registration] = await cluster.start("registration", **wrong_clock(ahead))
     async with asyncio.timeout(START_TIMEOUT_S):
         for process, direction in ((ticker, "behind"), (registration, "ahead of")):
-            while f"86,400 s {direction} most others" not in await read_readiness(process):  # noqa: ASYNC110 - see below
+            while f"86,400 s {direction} most others" not in await read_readiness(process):  # noqa: ASYNC110 - polling
                 await asyncio.sleep(0.1)  # another process can only be polled
     key = await cluster.key()
     event = await open_event(

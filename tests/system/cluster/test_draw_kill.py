@@ -2,7 +2,7 @@
 
 The draw takes its random value from a fake of the public drand beacon, and publishes a proof from which the
 result can be recomputed. `kill_during_draw_environment` kills the first processing process that reaches the
-middle of the draw. A process's `watch` attribute is its base URL.
+middle of the draw.
 """
 
 from __future__ import annotations

@@ -39,12 +39,15 @@ async def test_cluster_is_prepared_and_operated_without_a_superuser(
         file.write_text("".join(f'{role} = "{password}"\n' for role, password in passwords.items()))
         file.chmod(0o600)
         code, out, err = await cluster.veltrix("restore", "--passwords", str(file))
-        assert (code, "VERDICT PASS" in out) == (0, True), out + err
-        owner = '[postgres]\nuser = "veltrix_owner"\npassword = "secret-of-veltrix_owner"'
-        cluster.file.write_text(cluster.file.read_text().replace("[postgres]", owner))
+        assert code == 0, out + err
+        assert "VERDICT PASS" in out, out + err
+        owner_login = '[postgres]\nuser = "veltrix_owner"\npassword = "secret-of-veltrix_owner"'
+        cluster.file.write_text(cluster.file.read_text().replace("[postgres]", owner_login))
         for command in ("audit", "vault scrub", "cluster settings get"):
             code, out, err = await cluster.veltrix(*command.split())
-            assert (code, "not checked" in out, "Warning" in err) == (0, False, False), out + err
+            assert code == 0, out + err
+            assert "not checked" not in out, out + err
+            assert "Warning" not in err, out + err
 
 
 async def test_cluster_sells_through_pgbouncer_with_default_settings(
@@ -85,27 +88,32 @@ async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_s
 async def create_managed_topics(settings, log_retention_ms):
     """Create topics with the manual's settings, which the client may use but not change."""
     admin, topics = Admin(settings), dict.fromkeys((settings.commands, settings.facts, settings.replies), 1)
-    common = {"max.message.bytes": str(2 * MESSAGE_MAX_BYTES)}
-    log = common | {"message.timestamp.type": "LogAppendTime", "retention.ms": log_retention_ms}
+    common_config = {"max.message.bytes": str(2 * MESSAGE_MAX_BYTES)}
+    log_config = common_config | {"message.timestamp.type": "LogAppendTime", "retention.ms": log_retention_ms}
     for topic in topics:
-        await admin.create(topic, 1, 1, log if topic == settings.commands else common)
+        await admin.create(
+            topic,
+            partitions=1,
+            replication=1,
+            config=log_config if topic == settings.commands else common_config,
+        )
     await admin.wait_for_leaders(topics)
     resource = kafka.ResourceType.TOPIC, settings.topic_prefix, kafka.ResourcePatternType.PREFIXED
-    rights = [
+    acls = [
         kafka.AclBinding(*resource, "User:*", "*", kafka.AclOperation[name], kafka.AclPermissionType.ALLOW)
         for name in ("READ", "WRITE", "DESCRIBE_CONFIGS")
     ]
     acl_client = kafka.AdminClient(client(settings))
-    await asyncio.gather(*map(asyncio.wrap_future, acl_client.create_acls(rights).values()))
+    await asyncio.gather(*map(asyncio.wrap_future, acl_client.create_acls(acls).values()))
 
 
 async def test_managed_topics_are_accepted_only_with_safe_settings(tmp_path, kafka_broker):
-    shape = {"partitions": 1, "replication": 1, "min_insync": 1, "reply_partitions": 1}
+    topic_layout = {"partitions": 1, "replication": 1, "min_insync": 1, "reply_partitions": 1}
     safe, unsafe = settings_for(tmp_path / "safe", kafka_broker), settings_for(tmp_path, kafka_broker)
     await create_managed_topics(safe, "-1")
     await create_managed_topics(unsafe, "86400000")
-    assert [step.split()[0] for step in await prepare_topics(safe, **shape)] == ["kept"] * 3
+    assert [step.split()[0] for step in await prepare_topics(safe, **topic_layout)] == ["kept"] * 3
     with pytest.raises(Mismatch, match=r"administrator to set retention\.ms=-1$"):
-        await prepare_topics(unsafe, **shape)
+        await prepare_topics(unsafe, **topic_layout)
     with pytest.raises(Mismatch, match=r"more partitions.*administrator"):
-        await prepare_topics(safe, **shape | {"partitions": 2})
+        await prepare_topics(safe, **topic_layout | {"partitions": 2})

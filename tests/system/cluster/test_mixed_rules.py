@@ -2,7 +2,7 @@
 
 The business rules are versioned. The cluster keeps version 11, the newest that 0.8.0 knows, until the last
 old process has stopped. A 20% refund for a cancelled event reveals the version: 11 refunds the full price,
-and the newest rules refund 20%. A process's `watch` attribute is its base URL.
+and the newest rules refund 20%.
 """
 
 import asyncio
@@ -69,33 +69,33 @@ async def test_both_releases_decide_alike_until_the_new_rules_are_adopted(
     tmp_path, kafka_broker, postgres_server, etcd_server
 ):
     cluster = Cluster(tmp_path, kafka_broker, postgres_server, etcd_server, "mixed_rules")
-    released = release_environment(RELEASES["0.8.0"], tmp_path)
+    old_release_env = release_environment(RELEASES["0.8.0"], tmp_path)
     code, _, err = await cluster.run(
-        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **released
+        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **old_release_env
     )
     assert code == 0, err
     try:
-        *old_deciders, old = await cluster.start(*SERVICE_KINDS, **released)
+        *old_workers, old_api = await cluster.start(*SERVICE_KINDS, **old_release_env)
         await cluster.prepare()
-        *_, new = await cluster.start(*SERVICE_KINDS)
+        *_, new_api = await cluster.start(*SERVICE_KINDS)
         key = await cluster.key()
         await wait_for_partitions(cluster, "count(DISTINCT owner)", 2)
         await wait_for_partitions(cluster, "min(rules_version)", 11)
         headers = {"authorization": f"Bearer {key}"}
         async with httpx.AsyncClient(trust_env=False, timeout=30, headers=headers) as client:
-            first, second, third = await create_paid_orders(client, new, key)
-            assert await refund_orders(client, old, first) == {(11, PRICE)}
+            first_batch, second_batch, third_batch = await create_paid_orders(client, new_api, key)
+            assert await refund_orders(client, old_api, first_batch) == {(11, PRICE)}
 
-            # The old registration process alone holds the new rules back.
-            for process in old_deciders:
+            # One remaining process of 0.8.0 is enough to keep the cluster on rules version 11.
+            for process in old_workers:
                 assert await process.end() == 0
-            refusal = await post(client, new, f"{third[0]}/money-returns", PARTIAL_REFUND)
+            refusal = await post(client, new_api, f"{third_batch[0]}/money-returns", PARTIAL_REFUND)
             assert refusal["type"].endswith("upgrade_in_progress")
-            assert await refund_orders(client, old, second) == {(11, PRICE)}
+            assert await refund_orders(client, old_api, second_batch) == {(11, PRICE)}
 
-            assert await old.end() == 0
+            assert await old_api.end() == 0
             await wait_for_partitions(cluster, "min(rules_version)", NEWEST_RULES)
-            assert await refund_orders(client, new, third) == {(NEWEST_RULES, PRICE // 5)}
-        await assert_audit_passes(cluster, 3 * ORDERS_PER_EVENT * PARTITIONS)
+            assert await refund_orders(client, new_api, third_batch) == {(NEWEST_RULES, PRICE // 5)}
+        await assert_audit_passes(cluster, commands=3 * ORDERS_PER_EVENT * PARTITIONS)
     finally:
         await cluster.close()

@@ -76,7 +76,7 @@ async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
     assert not broken, "\n\n".join(broken)
     assert not killer.errors
     assert {kind for kind, _ in killer.kills} == set(KILLED_KINDS)
-    await assert_audit_passes(cluster, sum(len(story.steps) for story in stories))
+    await assert_audit_passes(cluster, commands=sum(len(story.steps) for story in stories))
     return stories
 
 

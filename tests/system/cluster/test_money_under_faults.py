@@ -93,11 +93,12 @@ async def selling(cluster, double, key):
 async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     """At backup time a checkout is open, an online refund is pending, and a bank refund is owed.
 
-    These complete, and more money moves, before the restore. This test must run first, so that no other
-    test's payments are open.
+    Their buyers are "open", "pending" and "bank", and all three complete before the restore. Also after the
+    backup, "partly" gets a partial refund, "leaving" cancels, and "lost" buys a ticket. This test must run
+    first, so that no other test's payments are open.
     """
     cluster, shop, double = selling.cluster, selling.shop, selling.double
-    event = await shop.open_event(100)
+    event = await shop.open_event(capacity=100)
     links, payments = {}, {}
 
     async def buy(name):
@@ -115,13 +116,15 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     (links["open"],) = await shop.order([event], "open@example.org", invoice={})
     payments["open"] = await selling.open_checkout([links["open"]])
     (links["bank"],) = await shop.order([event], "bank@example.org", payment="transfer")
-    bank = f"/v1/registrations/{await selling.id_of(links['bank'])}"
+    bank_order_path = f"/v1/registrations/{await selling.id_of(links['bank'])}"
     await shop.call(
-        "POST", f"{bank}/payments", {"amount_minor": 2000, "source": "transfer", "reference": "1"}
+        "POST", f"{bank_order_path}/payments", {"amount_minor": 2000, "source": "transfer", "reference": "1"}
     )
     await cancel("bank")
     await shop.call(
-        "PUT", f"{bank}/refund-account", {"account_holder": "Buyer", "iban": "DE02120300000000202051"}
+        "PUT",
+        f"{bank_order_path}/refund-account",
+        {"account_holder": "Buyer", "iban": "DE02120300000000202051"},
     )
     double.is_down = True
     await cancel("pending")
@@ -131,14 +134,18 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     assert double.pay(payments["open"].id)
     await shop.until_all("confirmed", [links["open"]])
     await buy("lost")
-    partly = {"payment": payments["partly"].sent["client_reference_id"], "amount_minor": 300}
-    await shop.call("POST", f"/v1/registrations/{await selling.id_of(links['partly'])}/refunds", partly)
+    partial_refund = {"payment": payments["partly"].sent["client_reference_id"], "amount_minor": 300}
+    await shop.call(
+        "POST", f"/v1/registrations/{await selling.id_of(links['partly'])}/refunds", partial_refund
+    )
     await cancel("leaving")
     for name, amount_minor in {"partly": 300, "leaving": 1600, "pending": 1600}.items():
         await wait_for_refund(name, amount_minor)
-    file = await shop.call("POST", f"/v1/events/{event}/refund-files")
-    await shop.call("POST", f"/v1/events/{event}/refund-files/{file['id']}/sent")
-    issued = {number: name for name, link in links.items() for number in await selling.invoices(link)}
+    refund_file = await shop.call("POST", f"/v1/events/{event}/refund-files")
+    await shop.call("POST", f"/v1/events/{event}/refund-files/{refund_file['id']}/sent")
+    buyer_by_invoice = {
+        number: name for name, link in links.items() for number in await selling.invoices(link)
+    }
 
     await asyncio.to_thread(backups.restore_backup, cluster, tmp_path)
     double.forget_keys()
@@ -174,7 +181,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
         await wait_for_refund(name, 1600)
     await shop.until(ledger_agrees_with_provider, "ledger and provider did not agree")
     for name, link in links.items():
-        assert {issued.get(number, name) for number in await selling.invoices(link)} <= {name}
+        assert {buyer_by_invoice.get(number, name) for number in await selling.invoices(link)} <= {name}
     assert await selling.invoices(links["later"])
 
     await selling.on(cluster.stop, *SERVICES)
@@ -186,7 +193,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
 async def test_the_first_requests_after_a_start_get_the_current_rules(selling):
     """Only the current rules mail a ticket to an attendee who has a separate address."""
     shop = selling.shop
-    event = await shop.open_event(100, seats_per_registration=2)
+    event = await shop.open_event(capacity=100, seats_per_registration=2)
     await selling.on(selling.cluster.restart, Kind.REGISTRATION)
     friends = [f"friend{number}@example.org" for number in range(12)]
     await asyncio.gather(*(shop.call("GET", f"/v1/events/{event}", public=True) for _ in friends))
@@ -208,7 +215,7 @@ async def test_a_course_sells_all_its_seats_in_a_rush(selling):
     """24 people book four occurrences with 8 seats at once, and nobody is refused while seats stay free."""
     shop = selling.shop
     for run in range(4):
-        course = await shop.open_series(4, 8, only_together=True)
+        course = await shop.open_series(occurrences=4, capacity=8, only_together=True)
         orders = (
             shop.request_order(course, f"rush{run}-{n}@example.org", payment="transfer") for n in range(24)
         )
@@ -221,7 +228,7 @@ async def test_a_course_sells_all_its_seats_in_a_rush(selling):
 async def test_a_repeated_rebooking_gets_the_same_result(selling):
     """Both requests of a double click succeed, and together they take one seat."""
     shop = selling.shop
-    events = await shop.open_series(3, 100, changeable_until=24)
+    events = await shop.open_series(occurrences=3, capacity=100, changeable_until=24)
     for number, gap_s in enumerate((0.0, 0.02, 0.05, 0.1, 0.2, 0.4)):
         (link,) = await shop.order(events[:1], f"twice{number}@example.org", payment="transfer")
 
@@ -241,7 +248,9 @@ async def test_each_payment_fault_fires_an_alert_within_five_minutes(selling, ke
     """Refunds fail, webhooks are refused, the provider is down, and a job waits for processing."""
     cluster, shop = selling.cluster, selling.shop
     prometheus = Prometheus(Monitoring(cluster).status()[0].url)
-    course = await shop.order(await shop.open_series(4, 100, only_together=True), "stalled@example.org")
+    course = await shop.order(
+        await shop.open_series(occurrences=4, capacity=100, only_together=True), "stalled@example.org"
+    )
     await selling.pay(course)
     url = f"http://{cluster.plan.of(Kind.REGISTRATION)[0].endpoint('http')}"
 
@@ -276,20 +285,20 @@ async def test_work_that_began_in_a_long_outage_is_finished(selling):
     A later retry with its idempotency key returns the result.
     """
     shop = selling.shop
-    course = await shop.open_series(4, 100, only_together=True)
-    classes = await shop.open_series(3, 100, changeable_until=24)
-    leaving = await shop.order(course, "leaving@example.org", invoice={})
-    refunded = await selling.pay(leaving)
-    transferring = await shop.order(course, "transferring@example.org", payment="transfer")
-    (moving,) = await shop.order(classes[:1], "moving@example.org", invoice={})
-    await selling.pay([moving])
-    paying = await shop.order(course, "paying@example.org", invoice={})
-    checkout = await selling.open_checkout(paying)
+    course = await shop.open_series(occurrences=4, capacity=100, only_together=True)
+    rebookable_dates = await shop.open_series(occurrences=3, capacity=100, changeable_until=24)
+    cancelled_links = await shop.order(course, "leaving@example.org", invoice={})
+    refunded_payment = await selling.pay(cancelled_links)
+    bank_transfer_links = await shop.order(course, "transferring@example.org", payment="transfer")
+    (rebooked_link,) = await shop.order(rebookable_dates[:1], "moving@example.org", invoice={})
+    await selling.pay([rebooked_link])
+    checkout_links = await shop.order(course, "paying@example.org", invoice={})
+    checkout = await selling.open_checkout(checkout_links)
     transfer = {"amount_minor": 8000, "reference": "statement 1"}
     requests = [
-        (f"/v1/registrations/{leaving[0]}/dates/cancel", None, True),
-        (f"/v1/registrations/{await selling.id_of(transferring[0])}/dates/payments", transfer, False),
-        (f"/v1/registrations/{moving}/other-dates", {"event": classes[2]}, True),
+        (f"/v1/registrations/{cancelled_links[0]}/dates/cancel", None, True),
+        (f"/v1/registrations/{await selling.id_of(bank_transfer_links[0])}/dates/payments", transfer, False),
+        (f"/v1/registrations/{rebooked_link}/other-dates", {"event": rebookable_dates[2]}, True),
     ]
     keys = {path: secrets.token_hex(16) for path, _, _ in requests}
 
@@ -306,17 +315,17 @@ async def test_work_that_began_in_a_long_outage_is_finished(selling):
     await selling.on(selling.cluster.restart, Kind.PROCESSING)
 
     async def has_transfer():
-        return await shop.paid_minor(transferring) == 8000
+        return await shop.paid_minor(bank_transfer_links) == 8000
 
-    await shop.until_all("cancelled", [*leaving, moving])
-    await shop.until_all("confirmed", paying)
+    await shop.until_all("cancelled", [*cancelled_links, rebooked_link])
+    await shop.until_all("confirmed", checkout_links)
     await shop.until(has_transfer, "the transfer was not booked")
-    await selling.until(lambda: refunded.refunded == 6400, "the course was not refunded")
+    await selling.until(lambda: refunded_payment.refunded == 6400, "the course was not refunded")
     cancelled, recorded, rebooked = await send_all()
     assert all(response.is_success for response in (cancelled, recorded, rebooked))
     assert cancelled.json()["given_up"]
-    assert await shop.paid_minor(transferring) == 8000
+    assert await shop.paid_minor(bank_transfer_links) == 8000
     assert await shop.statuses([rebooked.json()["link"]]) == ["confirmed"]
     assert await shop.paid_minor([rebooked.json()["link"]]) == 2000
-    assert refunded.refunded == 6400
+    assert refunded_payment.refunded == 6400
     assert "failed" not in {job["status"] for job in (await shop.call("GET", "/v1/jobs"))["items"]}

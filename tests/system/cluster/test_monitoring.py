@@ -104,14 +104,16 @@ def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
 ):
     if engine_tools.prometheus() is None:
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
-    up = console.run_json("up", "--profile", profile, timeout_s=START_TIMEOUT_S)
-    assert set(watchers(up)) == set(MONITORS)
-    assert watchers(up)["prometheus"]["state"] == "ready"
-    prometheus = Prometheus(watchers(up)["prometheus"]["url"])
+    status = console.run_json("up", "--profile", profile, timeout_s=START_TIMEOUT_S)
+    assert set(watchers(status)) == set(MONITORS)
+    assert watchers(status)["prometheus"]["state"] == "ready"
+    prometheus = Prometheus(watchers(status)["prometheus"]["url"])
     services = {
-        process["name"] for process in up["processes"] if process["kind"] not in ("etcd", "kafka", "postgres")
+        process["name"]
+        for process in status["processes"]
+        if process["kind"] not in ("etcd", "kafka", "postgres")
     }
-    with background_load(up["urls"][0], create_api_key(console)):
+    with background_load(status["urls"][0], create_api_key(console)):
         until(
             lambda: (
                 prometheus.targets() == dict.fromkeys(services, "up")

@@ -63,7 +63,7 @@ def _hosts_are_possible():
 @pytest.fixture(scope="module")
 def network() -> Iterator[Network]:
     """Two test hosts."""
-    hosts = Network(make_plan(Profile.HA, 2, free_subnet()))
+    hosts = Network(make_plan(Profile.HA, hosts=2, subnet=free_subnet()))
     hosts.up()
     yield hosts
     hosts.down()
@@ -86,7 +86,7 @@ def can_reach(network: Network, source: str, target: str) -> bool:
 
 @needs_hosts
 @pytest.mark.parametrize(
-    ("way", "to", "from_", "state"),
+    ("direction", "can_receive", "can_send", "state"),
     [
         (Direction.BOTH, False, False, "cut"),
         (Direction.TO, False, True, "hears nothing"),
@@ -94,13 +94,13 @@ def can_reach(network: Network, source: str, target: str) -> bool:
     ],
 )
 def test_cut_drops_packets_in_its_direction_until_healed(
-    network: Network, way: Direction, to: bool, from_: bool, state: str
+    network: Network, direction: Direction, can_receive: bool, can_send: bool, state: str
 ):
-    network.cut("host-1", way)
+    network.cut("host-1", direction)
     assert network.state("host-1") == state
     assert network.state("host-2") == ""
-    assert can_reach(network, "host-2", "host-1") is to
-    assert can_reach(network, "host-1", "host-2") is from_
+    assert can_reach(network, "host-2", "host-1") is can_receive
+    assert can_reach(network, "host-1", "host-2") is can_send
     network.heal("host-1")
     assert network.state("host-1") == ""
     assert can_reach(network, "host-2", "host-1")
@@ -109,7 +109,7 @@ def test_cut_drops_packets_in_its_direction_until_healed(
 
 @needs_hosts
 def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
-    plan = make_plan(Profile.HA, 2, free_subnet())
+    plan = make_plan(Profile.HA, hosts=2, subnet=free_subnet())
     cluster = LocalCluster(plan, tmp_path, Tools.here())
     cluster.network.up()
     try:
@@ -117,15 +117,15 @@ def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
         assert cluster.network.state("host-1") == "delayed"
         address = plan.hosts[0].address
         command = cluster.network.command_on_host("host-1", [sys.executable, "-c", BYTE_COUNTER])
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as echo:
-            assert echo.stdout is not None
-            assert echo.stdout.readline() == "listening\n"
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as byte_counter:
+            assert byte_counter.stdout is not None
+            assert byte_counter.stdout.readline() == "listening\n"
             start_s = time.monotonic()
-            with socket.create_connection((address, 7008), timeout=10) as link:
+            with socket.create_connection((address, 7008), timeout=10) as connection:
                 assert time.monotonic() - start_s >= 0.3
-                link.sendall(bytes(1_000_000))
-                link.shutdown(socket.SHUT_WR)
-                assert link.recv(64) == b"1000000"
+                connection.sendall(bytes(1_000_000))
+                connection.shutdown(socket.SHUT_WR)
+                assert connection.recv(64) == b"1000000"
         cluster.heal()
         assert cluster.network.state("host-1") == ""
         assert can_reach(cluster.network, "host-2", "host-1")
@@ -136,7 +136,7 @@ def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
 
 @needs_hosts
 def test_down_removes_all_namespaces_and_devices_after_repeated_up():
-    network = Network(make_plan(Profile.HA, 1, free_subnet()))
+    network = Network(make_plan(Profile.HA, hosts=1, subnet=free_subnet()))
     before = subprocess.run(["ip", "-o", "link"], capture_output=True, text=True, check=True).stdout
     network.up()
     network.up()
@@ -152,8 +152,8 @@ def test_down_removes_all_namespaces_and_devices_after_repeated_up():
 
 
 def test_unknown_host_error_lists_the_existing_hosts():
-    network = Network(make_plan(Profile.HA, 2, "10.77.9"))
+    network = Network(make_plan(Profile.HA, hosts=2, subnet="10.77.9"))
     with pytest.raises(NetworkError, match="no host host-7; there are host-1, host-2"):
         network.cut("host-7")
     with pytest.raises(NetworkError, match="no test hosts"):
-        Network(make_plan(Profile.SMALL, 0)).heal("host-1")
+        Network(make_plan(Profile.SMALL, hosts=0)).heal("host-1")

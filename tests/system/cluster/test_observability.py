@@ -72,8 +72,8 @@ def test_tools_trace_a_registration_and_report_killed_processes(
     with collecting() as collector:
         monkeypatch.setenv("VELTRIX_TRACING_ENDPOINT", collector.url)
         monkeypatch.setenv("VELTRIX_TRACING_SAMPLE_RATIO", "1")
-        up = console.run_json("up")
-        assert up["processes"]
+        status = console.run_json("up")
+        assert status["processes"]
         config = str(Path(console.directory) / "veltrix.toml")
         key = veltrix("key", "create", "--organizer", "acme", "--scope", "write", "--config", config)["key"]
         doctor = veltrix("doctor", "--config", config)
@@ -83,19 +83,19 @@ def test_tools_trace_a_registration_and_report_killed_processes(
         spans = collector.until(
             lambda spans: {span.name for span in spans if span.trace_id == trace_id} >= SERVICE_BY_SPAN.keys()
         )
-    tree = {span.name: span for span in spans if span.trace_id == trace_id}
-    assert {name: span.service for name, span in tree.items()} == SERVICE_BY_SPAN
-    ids = {span.span_id for span in tree.values()}
-    assert {span.name for span in tree.values() if span.parent_id not in ids} == {REQUEST}
-    assert tree[REQUEST].parent_id == ""
+    spans_by_name = {span.name: span for span in spans if span.trace_id == trace_id}
+    assert {name: span.service for name, span in spans_by_name.items()} == SERVICE_BY_SPAN
+    ids = {span.span_id for span in spans_by_name.values()}
+    assert {span.name for span in spans_by_name.values() if span.parent_id not in ids} == {REQUEST}
+    assert spans_by_name[REQUEST].parent_id == ""
 
     steps: dict[str, int] = {}
 
     def is_sent_and_published() -> bool:
-        path = veltrix("trace", registration, "--config", config)["commands"][0]
-        assert path["trace_id"] == trace_id
+        command_trace = veltrix("trace", registration, "--config", config)["commands"][0]
+        assert command_trace["trace_id"] == trace_id
         steps.clear()
-        steps.update({step["step"]: step["at_ms"] for step in path["steps"]})
+        steps.update({step["step"]: step["at_ms"] for step in command_trace["steps"]})
         return "sent" in steps and "published" in steps  # publication is recorded once a second
 
     until(is_sent_and_published, lambda: f"only {', '.join(steps)}")

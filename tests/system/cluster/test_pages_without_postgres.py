@@ -43,11 +43,11 @@ async def order(client, event, name):
     """Order without JavaScript, and return the redirect's path."""
     page = (await client.get(f"/e/{event}?step=details")).raise_for_status()
     form = read_page(page.content, b"").form
-    ordered = await client.post(
+    response = await client.post(
         form.action, data={**form.values, "name": name, "email": f"{name}@example.org"}
     )
-    assert ordered.status_code == 303, ordered.text
-    return ordered.headers["location"]
+    assert response.status_code == 303, response.text
+    return response.headers["location"]
 
 
 async def ticket_page(client, path):

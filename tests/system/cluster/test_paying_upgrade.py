@@ -2,8 +2,7 @@
 again.
 
 The version of the business rules stays pinned to the old release's until the end, which keeps the rollback
-possible. Simulated customers pay at a fake Stripe throughout. Amounts are in cents. A process's `watch`
-attribute is its base URL.
+possible. Simulated customers pay at a fake Stripe throughout. Amounts are in cents.
 """
 
 import asyncio
@@ -39,10 +38,7 @@ TERMS = {
 
 @dataclass
 class Purchase:
-    """An order of two tickets, paid by card.
-
-    `cancelled` counts tickets, and `failed` lists failed refund amounts.
-    """
+    """An order of two tickets, paid by card."""
 
     id: str
     link: str
@@ -99,19 +95,19 @@ class Shop:
             "POST", f"/v1/events/{self.event}/registrations", body, headers=headers
         )
         registration, self.rules_version = registered["registration"], registered["decision"]["rules_version"]
-        path, page = f"/v1/registrations/{registration['id']}/online-payments", None
-        while not page:
-            page = (await self.request("POST", path, {}))["url"]
-        session = page.rpartition("/")[2]
-        assert self.stripe.pay(session)
+        path, checkout_url = f"/v1/registrations/{registration['id']}/online-payments", None
+        while not checkout_url:
+            checkout_url = (await self.request("POST", path, {}))["url"]
+        checkout_id = checkout_url.rpartition("/")[2]
+        assert self.stripe.pay(checkout_id)
         await self.deliver_webhooks()
         while (await self.read(registration["id"]))["status"] != "confirmed":  # noqa: ASYNC110 - another process
             await asyncio.sleep(0.2)
         purchase = Purchase(
             registration["id"],
             registered["link"],
-            [seat["number"] for seat in registration["seats"]],
-            session,
+            [ticket["number"] for ticket in registration["seats"]],
+            checkout_id,
         )
         self.purchases.append(purchase)
         self.uncancelled += [purchase, purchase]  # once per ticket
@@ -120,10 +116,10 @@ class Shop:
         """Cancel the oldest remaining ticket, whose payment was often recorded by the other release."""
         purchase = self.uncancelled.pop(0)
         purchase.cancelled += 1
-        seat = purchase.seats[purchase.cancelled - 1]
+        ticket_number = purchase.seats[purchase.cancelled - 1]
         headers = {"idempotency-key": str(uuid.uuid4())}
         await self.request(
-            "POST", f"/v1/registrations/{purchase.link}/cancel", {"seat": seat}, headers=headers
+            "POST", f"/v1/registrations/{purchase.link}/cancel", {"seat": ticket_number}, headers=headers
         )
 
     async def trade(self):
@@ -175,14 +171,17 @@ async def replace_processes(cluster, shop, processes, environment):
     return successors
 
 
-async def prepare_with_release(cluster, release, released):
-    """Run the release's `prepare`, as its Helm chart does. Old releases need the manual's command."""
+async def prepare_with_release(cluster, release, old_release_env):
+    """Run an earlier release's `cluster prepare`, as its Helm chart does in a rollback.
+
+    Releases 0.7.0 and 0.8.0 first need the SQL statement from the update guide.
+    """
     if release in ("0.7.0", "0.8.0"):
         (statement,) = re.findall(r'psql veltrix -c "(.+)"', MANUAL)
         async with cluster.connect() as database:
             await database.execute(statement)
     code, _, err = await cluster.run(
-        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **released
+        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **old_release_env
     )
     assert code == 0, err
 
@@ -255,16 +254,16 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
     cluster = Cluster(
         tmp_path, kafka_broker, postgres_server, etcd_server, f"paying_{tmp_path.name[-8:].lower()}"
     )
-    current = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url}
-    released = current | release_environment(RELEASES[release], tmp_path)
+    current_env = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url}
+    old_release_env = current_env | release_environment(RELEASES[release], tmp_path)
     code, _, err = await cluster.run(
-        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **released
+        "cluster", "prepare", VELTRIX_POSTGRES_USER=cluster.superuser, **old_release_env
     )
     assert code == 0, err
     pin = f"processing.rules_version={pinned}"
-    assert (await cluster.run("cluster", "settings", "set", pin, **released))[0] == 0
+    assert (await cluster.run("cluster", "settings", "set", pin, **old_release_env))[0] == 0
     try:
-        processes = await cluster.start(*SERVICE_KINDS, **released)
+        processes = await cluster.start(*SERVICE_KINDS, **old_release_env)
         _, out, _ = await cluster.run(
             "key",
             "create",
@@ -275,7 +274,7 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
             "--scope",
             "write",
             "--json",
-            **released,
+            **old_release_env,
         )
         async with httpx.AsyncClient(trust_env=False, timeout=30) as client:
             shop = Shop(client, stripe, json.loads(out)["key"])
@@ -289,11 +288,11 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
                     buyers.create_task(shop.trade())
                 await shop.wait_for_purchases()
                 await shop.fail_a_refund()
-                for environment in (current, released, current):
+                for environment in (current_env, old_release_env, current_env):
                     await (
                         cluster.prepare()
-                        if environment is current
-                        else prepare_with_release(cluster, release, released)
+                        if environment is current_env
+                        else prepare_with_release(cluster, release, old_release_env)
                     )
                     processes = await replace_processes(cluster, shop, processes, environment)
                 assert (
@@ -306,6 +305,6 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
                 await shop.fail_a_refund()
                 shop.closed = True
             await check_money(shop)
-        await assert_audit_passes(cluster, 3 * len(shop.purchases))
+        await assert_audit_passes(cluster, commands=3 * len(shop.purchases))
     finally:
         await cluster.close()

@@ -1,8 +1,7 @@
 """Tests that a payment and its refund survive kill -9 of a cluster's processes at each step.
 
 A process is killed just before or after the fake Stripe (`double`) handles a chosen request. The base class
-`Buyer` performs the purchase and the refund, retrying until they succeed. A process's `watch` attribute is
-its base URL.
+`Buyer` performs the purchase and the refund, retrying until they succeed.
 """
 
 from __future__ import annotations
@@ -57,14 +56,14 @@ class ClusterBuyer(Buyer):
         """Return a client for a running registration process."""
         return httpx.AsyncClient(base_url=self.alive("registration")[0].watch, trust_env=False, timeout=40)
 
-    def victim(self, asked) -> int:
+    def victim(self, provider_request) -> int:
         """Return the pid to kill: the processing process, or the registration process that sent the
         request.
         """
         if self.kind == "processing":
             return self.alive("processing")[0].process.pid
         pids = [process.process.pid for process in self.alive("registration")]
-        return next(pid for pid in pids if asked.port in _ports(pid))
+        return next(pid for pid in pids if provider_request.port in _ports(pid))
 
     async def restart_server(self) -> None:
         """Only wait: another process takes over, and `supervise` replaces the dead one."""
@@ -107,7 +106,7 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     supervising = asyncio.create_task(buyer.supervise())
     for number, (buyer.kind, request, step) in enumerate(KILL_POINTS, start=1):
         double.notices.clear()
-        buyer.kill_server_at(request, step, 0.0)
+        buyer.kill_server_at(request, step, later_s=0.0)
         payment = await buyer.buy(event, number)
         async with asyncio.timeout(START_TIMEOUT_S):
             while buyer.deaths < number:
@@ -124,5 +123,5 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     listed = await buyer.request("GET", f"/v1/events/{event}/registrations")
     assert [registration["status"] for registration in listed["items"]] == ["confirmed"] * len(KILL_POINTS)
     supervising.cancel()
-    await assert_audit_passes(cluster, len(KILL_POINTS))
+    await assert_audit_passes(cluster, commands=len(KILL_POINTS))
     double.close()

@@ -20,7 +20,7 @@ def test_started_process_can_be_found_paused_and_stopped(tmp_path: Path):
     while started.state == "running":
         pass  # the signal is on its way
     assert started.state == "paused"
-    stop_all([started], signal.SIGTERM, 5.0)  # must also stop a paused process
+    stop_all([started], signal.SIGTERM, timeout_s=5.0)  # must also stop a paused process
     assert started.state == ""
     assert registry.find("sleeper") is None
     assert registry.expected("sleeper")  # still expected to run until it is forgotten
@@ -35,7 +35,7 @@ def test_niceness_applies_to_the_process_and_its_autogroup(tmp_path: Path):
         autogroup = Path(f"/proc/{started.pid}/autogroup")
         assert not autogroup.exists() or autogroup.read_text().split()[-1] == "10"
     finally:
-        stop_all([started], signal.SIGKILL, 5.0)
+        stop_all([started], signal.SIGKILL, timeout_s=5.0)
 
 
 def test_stale_pid_file_does_not_signal_a_process_that_reused_the_pid(tmp_path: Path):
@@ -48,7 +48,7 @@ def test_stale_pid_file_does_not_signal_a_process_that_reused_the_pid(tmp_path: 
         assert not stale.send(signal.SIGKILL)
         assert unrelated.state == "running"
     finally:
-        stop_all([unrelated], signal.SIGKILL, 5.0)
+        stop_all([unrelated], signal.SIGKILL, timeout_s=5.0)
 
 
 def test_process_tree_includes_the_root_and_its_child(tmp_path: Path):
@@ -58,7 +58,7 @@ def test_process_tree_includes_the_root_and_its_child(tmp_path: Path):
     while b"up" not in registry.log("root").read_bytes():
         assert root.state == "running"
     members = process_tree(root)
-    stop_all(members, signal.SIGKILL, 5.0)
+    stop_all(members, signal.SIGKILL, timeout_s=5.0)
     assert len(members) == 2
     assert members[0] == root
     assert not any(find(member.pid) for member in members)

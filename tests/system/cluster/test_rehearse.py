@@ -85,8 +85,8 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
 @pytest.mark.timeout(600)
 def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     """People pay and cancel during a shortened outage, and ledger and provider agree with what they did."""
-    short = replace(SHORT_REHEARSAL, rate_per_s=60.0, hold_share=0.06)
-    result = run_on_fast_loop(run_rehearsal(cluster, name, short))
+    short_outage = replace(SHORT_REHEARSAL, rate_per_s=60.0, hold_share=0.06)
+    result = run_on_fast_loop(run_rehearsal(cluster, name, short_outage))
     assert result.kept, (result.examples, result)
     assert result.buyers > 8
 

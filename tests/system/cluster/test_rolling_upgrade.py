@@ -1,7 +1,5 @@
 """Tests that a cluster is upgraded from an earlier release without downtime, one process at a time, while
 people register.
-
-A process's `watch` attribute is its base URL.
 """
 
 import asyncio
@@ -32,10 +30,10 @@ class Crowd:
         self.registered = {}
         self.stop = asyncio.Event()
 
-    async def register_until_stopped(self, first):
-        """Register people, numbered from `first`, until `stop` is set."""
+    async def register_until_stopped(self, first_number):
+        """Register people, numbered from `first_number`, until `stop` is set."""
         async with httpx.AsyncClient(trust_env=False, timeout=30, headers={"prefer": "wait=10"}) as client:
-            for number in range(first, first + 1_000_000):
+            for number in range(first_number, first_number + 1_000_000):
                 if self.stop.is_set():
                     return
                 while number not in self.registered:
@@ -78,25 +76,27 @@ async def test_people_register_during_an_upgrade(
     assert code == 0, err
     assert (await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **released))[0] == 0
     try:
-        old = await cluster.start(
+        old_processes = await cluster.start(
             "processing", "processing", "ticker", "notification", "registration", **released
         )
-        url = old[-1].watch
+        url = old_processes[-1].watch
         key = await cluster.key()
         event = await open_event(url, key, pools=[{"key": "main", "capacity": 100_000}])
         crowd = Crowd(event)
         crowd.urls.append(url)
         async with asyncio.TaskGroup() as people:
-            for first in range(PEOPLE_AT_ONCE):
-                people.create_task(crowd.register_until_stopped(first * 1_000_000))
+            for client_number in range(PEOPLE_AT_ONCE):
+                people.create_task(crowd.register_until_stopped(client_number * 1_000_000))
             await crowd.wait_for_registrations()
             await cluster.prepare()
             await crowd.wait_for_registrations()
-            old += await cluster.start("ticker", **released)  # the release still starts on the new schema
-            for process in old:
-                (new,) = await cluster.start(process.kind)
-                if new.kind == "registration":
-                    crowd.urls.append(new.watch)
+            old_processes += await cluster.start(
+                "ticker", **released
+            )  # the release still starts on the new schema
+            for process in old_processes:
+                (successor,) = await cluster.start(process.kind)
+                if successor.kind == "registration":
+                    crowd.urls.append(successor.watch)
                 assert await process.end() == 0
                 await crowd.wait_for_registrations()
             crowd.stop.set()
@@ -108,7 +108,7 @@ async def test_people_register_during_an_upgrade(
         assert response.text.count("\n") == len(crowd.registered) == len(set(crowd.registered.values()))
         assert all(registration in response.text for registration in crowd.registered.values())
         await until(lambda: cluster.mails() == len(crowd.registered), "a mail for everybody")
-        await assert_audit_passes(cluster, len(crowd.registered))
+        await assert_audit_passes(cluster, commands=len(crowd.registered))
         # With an empty etcd, the old setting can only come from its copy in PostgreSQL.
         empty_etcd = {"VELTRIX_ETCD_PREFIX": f"/{uuid4().hex}"}
         assert (

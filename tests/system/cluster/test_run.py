@@ -2,7 +2,7 @@
 
 Registration serves HTTP and appends commands to the log, processing decides them, notification sends notices
 (mails and webhooks), and the ticker handles deadlines. The audit checks that replaying the log reproduces the
-database. A process's `watch` attribute is its base URL.
+database.
 """
 
 from __future__ import annotations
@@ -116,18 +116,26 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
         server.mute, receiver.behaviour = False, accept
         server.release.set()
         await cluster.start("notification")
-        views = [
-            view for channel in ("email", "webhook") for view in await wait_for_notices(organizer, channel, 6)
+        deliveries = [
+            delivery
+            for channel in ("email", "webhook")
+            for delivery in await wait_for_notices(organizer, channel, 6)
         ]
-    arrived = Counter(receiver.ids)
+    arrival_counts = Counter(receiver.ids)
     for *_, mail, _ in server.accepted:
-        arrived[message_from_bytes(mail)["Message-ID"][1:].partition("@")[0]] += 1
-    assert set(arrived) == {view["notice"]["id"] for view in views}
-    assert len({(view["notice"]["fact"], view["notice"]["channel"]) for view in views}) == len(views) == 12
-    for view in views:
-        unknown = sum(row["outcome"] == "unknown" for row in view["attempts"])
-        assert arrived[view["notice"]["id"]] - 1 <= unknown
-    assert arrived.total() - len(arrived) >= 2, "the unacknowledged notices should have been resent"
+        arrival_counts[message_from_bytes(mail)["Message-ID"][1:].partition("@")[0]] += 1
+    assert set(arrival_counts) == {delivery["notice"]["id"] for delivery in deliveries}
+    assert (
+        len({(delivery["notice"]["fact"], delivery["notice"]["channel"]) for delivery in deliveries})
+        == len(deliveries)
+        == 12
+    )
+    for delivery in deliveries:
+        unknown_attempts = sum(attempt["outcome"] == "unknown" for attempt in delivery["attempts"])
+        assert arrival_counts[delivery["notice"]["id"]] - 1 <= unknown_attempts
+    assert arrival_counts.total() - len(arrival_counts) >= 2, (
+        "the unacknowledged notices should have been resent"
+    )
 
 
 async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
@@ -170,9 +178,9 @@ async def test_cluster_setting_reaches_every_process_within_two_seconds(cluster)
     processes = await cluster.start(*SERVICE_KINDS)
     code, out, err = await cluster.run("cluster", "settings", "set", "http.rate_burst=70000", "--json")
     assert code == 0, out + err
-    written = datetime.now(UTC)
+    written_at = datetime.now(UTC)
 
-    def applied() -> list[datetime]:
+    def applied_times() -> list[datetime]:
         lines = [json.loads(line) for process in processes for line in process.tail if line[:1] == "{"]
         return [
             datetime.fromisoformat(line["time"])
@@ -180,8 +188,8 @@ async def test_cluster_setting_reaches_every_process_within_two_seconds(cluster)
             if line["message"] == "cluster_settings_applied"
         ]
 
-    await until(lambda: len(applied()) == len(SERVICE_KINDS), "all processes")
-    assert max(applied()) - written < timedelta(seconds=2)
+    await until(lambda: len(applied_times()) == len(SERVICE_KINDS), "all processes")
+    assert max(applied_times()) - written_at < timedelta(seconds=2)
 
 
 async def test_doctor_suggests_raising_the_epoch_after_etcd_is_replaced(cluster):

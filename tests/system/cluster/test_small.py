@@ -47,7 +47,8 @@ def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Con
     assert console.run_json("resume", "all") == {"resumed": ["etcd-1"]}
     for fault in ("kill", "pause", "resume"):
         dead = console.run(fault, "kafka-1")
-        assert (dead.returncode, "kafka-1 is not running" in dead.stderr) == (3, True), dead.stderr
+        assert dead.returncode == 3, dead.stderr
+        assert "kafka-1 is not running" in dead.stderr, dead.stderr
     console.run_json("restart", "kafka-1", "postgres-1")
     assert all(state == "ready" for name, state in console.states(code=1).items() if name in ENGINES)
 

@@ -130,7 +130,7 @@ async def open_sale(site):
     )["key"]
     shop = Shop(site.client, [PUBLIC_URL], key, TIMEOUT_S)
     await shop.connect_stripe(API_KEY, SIGNING_SECRET)
-    return Sale(site, shop, await shop.open_event(10_000, slug="concert"))
+    return Sale(site, shop, await shop.open_event(capacity=10_000, slug="concert"))
 
 
 async def assert_backup_is_encrypted(site):
@@ -181,13 +181,13 @@ async def lose_everything(site, sale):
     """Destroy and recover all machines, and return how many seconds of paid orders were lost."""
     async with sale.while_people_buy(at_once=1):
         await asyncio.sleep(1.5 * MAX_DATA_LOSS_S)
-    loss_s = time.monotonic()
+    destroyed_at_s = time.monotonic()
     await asyncio.to_thread(site.machines.destroy, *NAMES)
     await asyncio.to_thread(site.machines.boot, *NAMES)
     await site.follow("Generate the files", "Recover from the loss of everything", "Start the services")
-    lost = [order for order in sale.orders if not await sale.is_complete(order)]
-    sale.orders = [order for order in sale.orders if order not in lost]
-    return max((loss_s - order.paid_s for order in lost), default=0)
+    lost_orders = [order for order in sale.orders if not await sale.is_complete(order)]
+    sale.orders = [order for order in sale.orders if order not in lost_orders]
+    return max((destroyed_at_s - order.paid_s for order in lost_orders), default=0)
 
 
 @pytest.fixture

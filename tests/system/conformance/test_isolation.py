@@ -44,7 +44,9 @@ def temporary(tmp_path, monkeypatch):
     assert list(folder.iterdir()) == []
 
 
-@pytest.mark.parametrize("isolation", [MemoryIsolation(), Processes(1)], ids=["memory", "processes"])
+@pytest.mark.parametrize(
+    "isolation", [MemoryIsolation(), Processes(max_concurrent=1)], ids=["memory", "processes"]
+)
 async def test_isolated_task_receives_input_and_returns_output(isolation):
     with await isolation.run(tasks.copy, content(b"a" * 100_000, b"b"), LIMITS) as output:
         assert output.read() == b"a" * 100_000 + b"b"
@@ -61,21 +63,21 @@ async def test_isolated_task_receives_input_and_returns_output(isolation):
 )
 async def test_failed_task_names_the_exceeded_limit_without_leaking_content(task, limit):
     with pytest.raises(TaskFailed) as failed:
-        await Processes(1).run(task, content(b""), replace(LIMITS, cpu_s=1))
+        await Processes(max_concurrent=1).run(task, content(b""), replace(LIMITS, cpu_s=1))
     assert failed.value.limit is limit
     assert "ada" not in str(failed.value)
 
 
 async def test_task_does_not_inherit_veltrix_environment_variables(monkeypatch):
     monkeypatch.setenv("VELTRIX_SECRET", "x")
-    with await Processes(1).run(tasks.environment, content(b""), LIMITS) as output:
+    with await Processes(max_concurrent=1).run(tasks.environment, content(b""), LIMITS) as output:
         assert b"VELTRIX" not in output.read()
 
 
 async def test_cancelled_task_leaves_no_process_or_files(tmp_path):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
-    running = asyncio.create_task(Processes(1).run(tasks.wait, content(bytes(pipe)), LIMITS))
+    running = asyncio.create_task(Processes(max_concurrent=1).run(tasks.wait, content(bytes(pipe)), LIMITS))
     with await asyncio.to_thread(open, pipe, "rb") as opened:
         assert await asyncio.to_thread(opened.read, 4) == b"runs"
         running.cancel()
@@ -107,7 +109,7 @@ def test_a_warm_worker_is_reused_until_shutdown():
     """Each task has its own input and output. A task that asks for no warm worker gets a new process."""
 
     async def serve():
-        isolation = Processes(1)
+        isolation = Processes(max_concurrent=1)
         worker = await worker_pid(isolation)
         (await isolation.run(tasks.environment, content(b"unread" * 200_000), WARM_LIMITS)).close()
         with await isolation.run(tasks.copy, content(b"own"), WARM_LIMITS) as output:
@@ -120,7 +122,7 @@ def test_a_warm_worker_is_reused_until_shutdown():
 
 
 async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
-    worker = await worker_pid(Processes(1), replace(WARM_LIMITS, warm_s=0.01))
+    worker = await worker_pid(Processes(max_concurrent=1), replace(WARM_LIMITS, warm_s=0.01))
     async with asyncio.timeout(30):
         while any(temporary.iterdir()):  # noqa: ASYNC110 - another process ends
             await asyncio.sleep(POLL_S)
@@ -128,7 +130,7 @@ async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
 
 
 async def test_a_worker_ends_after_a_failure_or_with_files_left():
-    isolation = Processes(1)
+    isolation = Processes(max_concurrent=1)
     worker = await worker_pid(isolation)
     with pytest.raises(TaskFailed):
         await isolation.run(tasks.fail, content(b""), WARM_LIMITS)
@@ -140,4 +142,4 @@ async def test_a_worker_ends_after_a_failure_or_with_files_left():
 async def test_worker_exits_after_using_its_memory_or_cpu_budget(monkeypatch, limit):
     """Otherwise earlier tasks could use up the limits of later ones."""
     monkeypatch.setattr(processes, limit, 0)
-    assert not psutil.pid_exists(await worker_pid(Processes(1)))
+    assert not psutil.pid_exists(await worker_pid(Processes(max_concurrent=1)))

@@ -1,7 +1,7 @@
 """Validates our Mollie payment adapter's requests, and our fake Mollie server's responses, against the models
 of Mollie's SDK, which are generated from its OpenAPI description.
 
-`tour` calls the adapter's operations and returns the recorded requests and responses.
+`record_exchanges` calls the adapter's operations and returns the recorded requests and responses.
 """
 
 from enum import Enum
@@ -59,13 +59,18 @@ async def fake_mollie(tmp_path):
 async def test_requests_and_responses_fit_mollies_models(fake_mollie):
     from mollie import models
 
-    faults, seen = set(), set()
+    violations, seen_operations = set(), set()
     for request, response in await tour(fake_mollie):
-        path = "/".join("id" if number == 1 else step for number, step in enumerate(request.path_segments))
-        seen.add(operation := f"{request.method} {path}")
+        path = "/".join(
+            "id" if number == 1 else segment for number, segment in enumerate(request.path_segments)
+        )
+        seen_operations.add(operation := f"{request.method} {path}")
         for model, body in zip(OPERATIONS[operation], (request.sent, response), strict=True):
             if model:
-                faults.update(unknown_fields(body, getattr(models, model).model_validate(body), model))
-    assert (faults, seen) == (set(), set(OPERATIONS))
-    wrong = {"description": "", "amount": {"currency": "EUR", "value": "1.00"}, "notifyUrl": ""}
-    assert list(unknown_fields(wrong, models.PaymentRequest.model_validate(wrong))) == [".notifyUrl"]
+                violations.update(unknown_fields(body, getattr(models, model).model_validate(body), model))
+    assert violations == set()
+    assert seen_operations == set(OPERATIONS)
+    invalid_request = {"description": "", "amount": {"currency": "EUR", "value": "1.00"}, "notifyUrl": ""}
+    assert list(unknown_fields(invalid_request, models.PaymentRequest.model_validate(invalid_request))) == [
+        ".notifyUrl"
+    ]

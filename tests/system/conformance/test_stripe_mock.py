@@ -114,9 +114,9 @@ def schema_violations(value, schema, schemas, path):
         return min((schema_violations(value, option, schemas, path) for option in schema["anyOf"]), key=len)
     if not isinstance(value, TYPES[schema["type"]]) or value not in schema.get("enum", [value]):
         return [f"{path} = {value}"]
-    parts = [(path, item, schema["items"]) for item in value] if isinstance(value, list) else []
+    children = [(path, item, schema["items"]) for item in value] if isinstance(value, list) else []
     for name, item in value.items() if isinstance(value, dict) else ():
-        parts.append(
+        children.append(
             (
                 f"{path}.{name}",
                 item,
@@ -124,9 +124,11 @@ def schema_violations(value, schema, schemas, path):
             )
         )
     return [
-        fault
-        for name, item, part in parts
-        for fault in (schema_violations(item, part, schemas, name) if part else [f"{name} is unknown"])
+        violation
+        for name, item, child_schema in children
+        for violation in (
+            schema_violations(item, child_schema, schemas, name) if child_schema else [f"{name} is unknown"]
+        )
     ]
 
 
@@ -134,7 +136,7 @@ async def test_fake_stripe_responses_match_the_openapi_description(stripe_openap
     provider = await DoubleHarness.stripe(tmp_path)
     exchanges = await tour(provider)
     await provider.close()
-    faults, schemas = set(), stripe_openapi["components"]["schemas"]
+    violations, schemas = set(), stripe_openapi["components"]["schemas"]
     for request, response in exchanges:
         path = next(
             path
@@ -142,8 +144,8 @@ async def test_fake_stripe_responses_match_the_openapi_description(stripe_openap
             if re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", path), request.path)
         )
         content = stripe_openapi["paths"][path][request.method.lower()]["responses"]["200"]["content"]
-        faults.update(schema_violations(response, content["application/json"]["schema"], schemas, path))
-    assert faults == set()
+        violations.update(schema_violations(response, content["application/json"]["schema"], schemas, path))
+    assert violations == set()
     assert (
         len(
             schema_violations({"status": "done", "sum": 1, "id": 1}, schemas["checkout.session"], schemas, "")

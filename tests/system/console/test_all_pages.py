@@ -1,7 +1,7 @@
 """Crawls all pages of a platform filled with sample data, and checks links, caching and translations.
 
 A reader is a kind of visitor. Each reader crawls in one language, or in all languages with `pytest --full`.
-The crawl starts from `platform.questions`, the GET requests that were noted while the data was created.
+The crawl starts from the GET requests that were recorded while the data was created.
 """
 
 from __future__ import annotations
@@ -153,18 +153,18 @@ async def _compare_visitors(platform: RemotePlatform, pages: Pages) -> None:
     visitors = [platform.connect(**next(iter(platform.users.values()))), platform.connect(cookie="a=b")]
     paths = {path for crawl in pages.values() for path in crawl.public}
     request_paths = {request.path for request in platform.questions}
-    compared = pages["visitors", DEFAULT] = CrawlResult()
+    comparison = pages["visitors", DEFAULT] = CrawlResult()
     with pytest.MonkeyPatch.context() as patch:
         for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):
             patch.setattr(limits, f"{name}_FRESH_S", 0.0)
         for path in sorted(paths | set(filter(_is_api, request_paths))):
             responses = [await visitor.get(path) for visitor in visitors]
             if any("public" in response.headers.get("cache-control", "") for response in responses):
-                compared.public.append(path)
+                comparison.public.append(path)
                 if responses[0].content != responses[1].content or any(
                     response.cookies for response in responses
                 ):
-                    compared.broken.append(f"{path} is public, but not the same for everybody")
+                    comparison.broken.append(f"{path} is public, but not the same for everybody")
 
 
 async def _fetch_error_pages(client: httpx.AsyncClient) -> CrawlResult:
@@ -209,27 +209,31 @@ def test_cacheable_responses_are_the_same_for_every_visitor(crawled):
 
     Orders, previews, the console and the API (except a draw's files) must never be cacheable.
     """
-    compared = crawled[0]["visitors", DEFAULT]
-    assert compared.broken == []
+    comparison = crawled[0]["visitors", DEFAULT]
+    assert comparison.broken == []
     is_draw_file = re.compile(r"/v1/events/\w+/draw(/entries|/results)?").fullmatch
-    kinds = {urlsplit(path).path.split("/")[1] for path in compared.public if not is_draw_file(path)}
-    assert {"", "e", "series", "assets"} <= kinds
-    assert kinds.isdisjoint({"d", "door", "i", "o", "pay", "preview", "r", "t", "u", "v1"})
-    assert all(path.startswith("/console/assets/") for path in compared.public if path.startswith("/console"))
+    path_prefixes = {
+        urlsplit(path).path.split("/")[1] for path in comparison.public if not is_draw_file(path)
+    }
+    assert {"", "e", "series", "assets"} <= path_prefixes
+    assert path_prefixes.isdisjoint({"d", "door", "i", "o", "pay", "preview", "r", "t", "u", "v1"})
+    assert all(
+        path.startswith("/console/assets/") for path in comparison.public if path.startswith("/console")
+    )
 
 
 def test_no_page_has_a_leftover_placeholder_or_missing_text(crawled):
     catalogue_texts = {
         text for language in CONSOLE_LANGUAGES for text in _strings(texts(language, "console"))
     }
-    wrong = {
+    problems = {
         f"{text[:200]!r} on {path}"
         for crawl in crawled[0].values()
         for path, page in crawl.pages.items()
         for text in page.texts
         if has_placeholder(text) and text not in catalogue_texts
     }
-    assert sorted(wrong) == []
+    assert sorted(problems) == []
 
 
 @pytest.mark.parametrize("translated", CONSOLE_LANGUAGES[1:])
@@ -239,14 +243,14 @@ def test_translated_pages_have_no_english(crawled, translated):
         for locale in (DEFAULT, translated)
     )
     english_only = english - translations - {*_strings(CONFERENCE)}
-    wrong = {
+    untranslated = {
         f"{text!r} on {path}"
         for (_, language), crawl in crawled[0].items()
         for path, page in crawl.pages.items()
         for text in page.texts
         if language == translated and text in english_only
     }
-    assert sorted(wrong) == []
+    assert sorted(untranslated) == []
 
 
 def _strings(value: object) -> Iterator[str]:

@@ -23,11 +23,11 @@ CHOOSE_FILE = """{
   input.dispatchEvent(new Event("change", { bubbles: true }));
 }"""
 DESCRIBE_FOCUS = """{
-  const at = document.activeElement;
-  const seen = at === document.body // between the last control and the first
-    || [null, "::after"].some((part) => getComputedStyle(at, part).outlineStyle !== "none");
-  const name = at.ariaLabel ?? at.labels?.[0]?.textContent ?? at.textContent;
-  JSON.stringify([name.trim().split("\\n")[0], seen]);
+  const control = document.activeElement;
+  const hasOutline = control === document.body // between the last control and the first
+    || [null, "::after"].some((part) => getComputedStyle(control, part).outlineStyle !== "none");
+  const name = control.ariaLabel ?? control.labels?.[0]?.textContent ?? control.textContent;
+  JSON.stringify([name.trim().split("\\n")[0], hasOutline]);
 }"""
 """JavaScript that returns the focused control's name and whether it has a visible outline."""
 WAIT_UNTIL = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
@@ -119,7 +119,8 @@ async def test_end_time_follows_start_and_kind_unless_it_was_typed(tab):
             field = f'document.querySelector("[name={name}]{f"[value={value}]" if name == "kind" else ""}")'
             action = "field.click()" if name == "kind" else f'field.value = "{value}"'
             events = (
-                'for (const of of ["input", "change"]) field.dispatchEvent(new Event(of, { bubbles: true }))'
+                'for (const type of ["input", "change"]) '
+                "field.dispatchEvent(new Event(type, { bubbles: true }))"
             )
             return await tab.run(f"{{ const field = {field}; {action}; {events}; ends.value; }}")
 
@@ -187,44 +188,48 @@ async def invite_and_make_key(tab, labels, name):
 
 async def open_event(tab, labels, title):
     """Plan a conference, and work through its checklist."""
-    new, seller, save = labels["new_event"], labels["branding"], labels["kit"]["save"]
+    event_labels, seller_labels, save_label = labels["new_event"], labels["branding"], labels["kit"]["save"]
     await tab.fill(
-        {new["title"]: title, new["begins"]: "2031-06-10T09:00", labels["settings"]["parts"]["venue"]: title}
+        {
+            event_labels["title"]: title,
+            event_labels["begins"]: "2031-06-10T09:00",
+            labels["settings"]["parts"]["venue"]: title,
+        }
     )
     await tab.run("document.querySelector('[name=kind][value=conference]').click()")
-    await tab.fill({f"{new['ticket_price']} (EUR)": "49,50"})
+    await tab.fill({f"{event_labels['ticket_price']} (EUR)": "49,50"})
     await tab.run("document.querySelector('[name=time_zone]').value = 'Europe/Berlin'")
     await tab.run("document.querySelector('[name=pay]').value = 'at_door'")
     await tab.until("/49.50/.test(document.querySelector('#event-card').textContent)")
     await check_page(tab)
-    await tab.follow(new["create"])
+    await tab.follow(event_labels["create"])
     await check_page(tab)
     await tab.open_dialog(
         f"{labels['checklist']['actions']['add']}: {labels['checklist']['steps']['seller']}"
     )
-    await tab.fill({seller["name"]: "Acme", seller["address"]: title})
+    await tab.fill({seller_labels["name"]: "Acme", seller_labels["address"]: title})
     await tab.fill({labels["seller"]["parts"][part]: title for part in ("imprint", "privacy", "terms")})
     await check_page(tab)
-    await tab.follow(save)
+    await tab.follow(save_label)
     await check_page(tab)
     await tab.follow(labels["event"]["open"])
 
 
 async def change_settings(tab, labels, title):
     """Look at the dialogs with the most fields, and add a question."""
-    words, kit = labels["settings"], labels["kit"]
+    settings_labels, common_labels = labels["settings"], labels["kit"]
     await check_page(tab)
     for part in ("methods", "refunds", "picture", "time"):
-        await tab.open_dialog(f"{kit['change']}: {words['parts'][part]}")
+        await tab.open_dialog(f"{common_labels['change']}: {settings_labels['parts'][part]}")
         await check_page(tab)
         zone = await tab.run("document.querySelector('[name=time_zone]')?.value ?? ''")
-        await tab.click(kit["close"])
+        await tab.click(common_labels["close"])
     assert zone == "Europe/Berlin", "expected the event's time zone, not the browser's"
-    await tab.follow(f"{kit['change']}: {words['parts']['questions']}")
-    await tab.open_dialog(words["add_question"])
-    await tab.fill({words["parts"]["question"]: title})
+    await tab.follow(f"{common_labels['change']}: {settings_labels['parts']['questions']}")
+    await tab.open_dialog(settings_labels["add_question"])
+    await tab.fill({settings_labels["parts"]["question"]: title})
     await check_page(tab)
-    await tab.follow(kit["save"])
+    await tab.follow(common_labels["save"])
     assert labels["done"]["saved"] in await tab.run("document.body.textContent")
     await check_page(tab)
 

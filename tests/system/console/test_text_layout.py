@@ -28,7 +28,7 @@ async def sign_in(tab, platform, link):
 
 async def find_layout_faults(tab, url, paths, languages):
     """Return the overlapping or cut-off texts by path and language."""
-    damaged = {}
+    faults_by_page = {}
     for path in paths:
         for language in languages:
             await tab.open(f"{url}{path}{'&' if '?' in path else '?'}lang={language}")
@@ -37,8 +37,8 @@ async def find_layout_faults(tab, url, paths, languages):
                 path.partition("?")[0],
             ]
             if faults := await tab.damaged_text():
-                damaged[path, language] = faults
-    return damaged
+                faults_by_page[path, language] = faults
+    return faults_by_page
 
 
 @pytest.mark.parametrize(
@@ -78,8 +78,8 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
             *(f"/console/events/{parents_evening['id']}/slots{page}" for page in ("", "/rows/subject-1")),
             *(f"/console/series/{tours['series']}{page}" for page in ("", "/attendees", "/door")),
         ]
-        damaged = await find_layout_faults(tab, url, public_paths, LANGUAGES)
-        assert damaged | await find_layout_faults(tab, url, console_paths, CONSOLE_LANGUAGES) == {}
+        faults_by_page = await find_layout_faults(tab, url, public_paths, LANGUAGES)
+        assert faults_by_page | await find_layout_faults(tab, url, console_paths, CONSOLE_LANGUAGES) == {}
         assert tab.errors == []
 
 

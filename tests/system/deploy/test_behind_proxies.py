@@ -24,13 +24,13 @@ from veltrix.web.rate_limits import forwarded_for
 MIB = 2**20
 
 
-def caddy(directory, port, backend):
+def caddy(directory, port, backend_address):
     """Write the example Caddy configuration, and return the command that runs it."""
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
     changes = {
         "\n{\n": f"\n{{\n{options}\n",
         "\ntickets.example.org {": f"\nhttp://127.0.0.1:{port} {{",
-        "127.0.0.1:8080": backend,
+        "127.0.0.1:8080": backend_address,
     }
     (directory / "Caddyfile").write_text(replace_all((DEPLOY / "proxies" / "Caddyfile").read_text(), changes))
     return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
@@ -39,21 +39,23 @@ def caddy(directory, port, backend):
 @pytest.fixture(params=[nginx, caddy])
 def proxy(request, tmp_path):
     """The URL of a running proxy, and the backend port that it forwards to."""
-    port, backend = free_port(), free_port()
+    port, backend_port = free_port(), free_port()
     url = f"http://127.0.0.1:{port}"
 
     def is_ready():
         with suppress(httpx.TransportError):
             return httpx.get(f"{url}/metrics", trust_env=False).status_code == 404
 
-    with running(request.param(tmp_path, port, f"127.0.0.1:{backend}"), tmp_path / "proxy.log") as process:
+    with running(
+        request.param(tmp_path, port, f"127.0.0.1:{backend_port}"), tmp_path / "proxy.log"
+    ) as process:
         process.wait_until(is_ready, "the proxy")
-        yield url, backend
+        yield url, backend_port
 
 
 async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
     """The proxy's error page must not replace pages saved for offline use. The check-in syncs afterwards."""
-    (url, backend), labels = proxy, texts("en", "console")["door"]
+    (url, backend_port), labels = proxy, texts("en", "console")["door"]
     async with running_console() as (platform, *_):
         event = await platform.open_event()
         order = (await platform.register(event, person("Ada"))).json()
@@ -61,7 +63,7 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
         helper_url = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=False, language="en")
-            async with served_app(platform.service.app, backend):
+            async with served_app(platform.service.app, backend_port):
                 await tab.open(f"{url}/r/{order['link']}")
                 await wait_on_page(tab, "document.querySelector('article').dataset.kept")
                 await tab.open(url + helper_url[helper_url.index("/door/") :])
@@ -75,7 +77,7 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
                 await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
             result_kind, text = await scan(tab, code)
             assert result_kind != "no" and "Ada" in text
-            async with served_app(platform.service.app, backend):
+            async with served_app(platform.service.app, backend_port):
                 await tab.open(f"{url}/door/{event}")
                 path = f"/v1/registrations/{order['registration']['id']}"
                 while True:
@@ -91,19 +93,19 @@ class RecordingApp:
     hops, size = (), 0
 
     async def __call__(self, scope, receive, send):
-        self.hops, self.size, part = forwarded_for(dict(scope["headers"])), 0, {"more_body": True}
-        while part.get("more_body"):
-            part = await receive()
-            self.size += len(part.get("body", b""))
+        self.hops, self.size, message = forwarded_for(dict(scope["headers"])), 0, {"more_body": True}
+        while message.get("more_body"):
+            message = await receive()
+            self.size += len(message.get("body", b""))
         await send({"type": "http.response.start", "status": 204})
         await send({"type": "http.response.body"})
 
 
 async def test_the_address_that_a_cdn_forwards_reaches_veltrix(proxy):
-    """The last hop is always the proxy's own peer, so that `http.trusted_proxies` decides."""
-    (url, backend), app = proxy, RecordingApp()
+    """The proxy appends its peer's address, and leaves it to `http.trusted_proxies` whether to trust it."""
+    (url, backend_port), app = proxy, RecordingApp()
     transport = httpx.AsyncHTTPTransport(local_address="127.0.0.2")
-    async with served_app(app, backend), httpx.AsyncClient(transport=transport) as cdn:
+    async with served_app(app, backend_port), httpx.AsyncClient(transport=transport) as cdn:
         await cdn.post(url)
         assert app.hops == ["127.0.0.2"]
         await cdn.post(url, headers={"x-forwarded-for": "192.0.2.7", "forwarded": "for=192.0.2.8"})
@@ -112,7 +114,7 @@ async def test_the_address_that_a_cdn_forwards_reaches_veltrix(proxy):
 
 async def test_bodies_are_streamed_and_limited(proxy):
     """The largest upload passes, and its beginning arrives before its end is sent."""
-    (url, backend), app = proxy, RecordingApp()
+    (url, backend_port), app = proxy, RecordingApp()
     largest_mib = max(limits.IMPORT_MAX_BYTES, limits.IMAGE_MAX_BYTES) // MIB
 
     async def body(mib):
@@ -121,7 +123,7 @@ async def test_bodies_are_streamed_and_limited(proxy):
         for _ in range(mib):
             yield bytes(MIB)
 
-    async with served_app(app, backend), httpx.AsyncClient(trust_env=False, timeout=60) as client:
+    async with served_app(app, backend_port), httpx.AsyncClient(trust_env=False, timeout=60) as client:
         assert (await client.post(url, content=body(largest_mib))).status_code == 204
         with suppress(httpx.TransportError):  # the proxy may close the connection first
             assert (await client.post(url, content=body(largest_mib + 8))).status_code == 413

@@ -82,7 +82,8 @@ async def test_proxy_serves_the_time_without_asking_the_backend(tmp_path, monkey
         before_ms = time.time_ns() // 10**6
         response = await client.get("/time")
         assert before_ms <= response.json()["now_ms"] <= time.time_ns() // 10**6
-        assert (response.headers["cache-control"], backend_requests) == ("no-store", [])
+        assert response.headers["cache-control"] == "no-store"
+        assert backend_requests == []
 
 
 async def test_languages_and_content_encodings_are_cached_separately(tmp_path, monkeypatch):

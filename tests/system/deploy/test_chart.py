@@ -79,12 +79,12 @@ def test_pods_are_configured_for_kubernetes_pitfalls():
         for document in documents
         if document["kind"] in ("Deployment", "Job")
     }
-    (single,) = [
+    (single_server,) = [
         document
         for document in json.loads(render(MINIMAL_VALUES).stdout)
         if document["kind"] == "StatefulSet"
     ]
-    for pod in (*pods.values(), single["spec"]["template"]["spec"]):
+    for pod in (*pods.values(), single_server["spec"]["template"]["spec"]):
         assert pod["enableServiceLinks"] is False
     for pod in pods.values():
         (mounted,) = [
@@ -103,7 +103,7 @@ def test_pods_are_configured_for_kubernetes_pitfalls():
     assert {hook["kind"] for hook in hooks} == {"ConfigMap", "ExternalSecret", "Job"}, (
         "these must be installed first"
     )
-    for pod in (pods["registration"], single["spec"]["template"]["spec"]):
+    for pod in (pods["registration"], single_server["spec"]["template"]["spec"]):
         assert pod["containers"][0]["lifecycle"]["preStop"]
     (policy,) = [document for document in documents if document["kind"] == "NetworkPolicy"]
     assert {"ipBlock": {"cidr": "10.0.0.0/8"}} in policy["spec"]["ingress"][0]["from"]
@@ -116,11 +116,13 @@ def test_cluster_example_matches_the_example_backing_services():
     *documents, notes = json.loads(render(VALUE_SETS["cluster"]).stdout)
     assert "WARNING" not in notes["text"]
     (postgres,) = [document["spec"]["postgresql"] for document in engines if document["kind"] == "Cluster"]
-    needed = int(re.search(r"allow (\d+) connections", notes["text"])[1])
+    needed_connections = int(re.search(r"allow (\d+) connections", notes["text"])[1])
     # 8 replicas plus one upgrade pod for each of the 4 services, each with 2 pools of 8 connections.
-    assert needed == (8 + 4) * 2 * 8 < int(postgres["parameters"]["max_connections"])
-    issued = [document["spec"]["secretName"] for document in engines if document["kind"] == "Certificate"]
-    assert VALUE_SETS["cluster"]["cluster"]["certificates"]["etcd"] in issued
+    assert needed_connections == (8 + 4) * 2 * 8 < int(postgres["parameters"]["max_connections"])
+    certificate_secrets = [
+        document["spec"]["secretName"] for document in engines if document["kind"] == "Certificate"
+    ]
+    assert VALUE_SETS["cluster"]["cluster"]["certificates"]["etcd"] in certificate_secrets
     probes = {
         container["name"]: container["readinessProbe"]["httpGet"]["path"]
         for document in documents

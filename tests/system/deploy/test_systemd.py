@@ -34,14 +34,16 @@ def test_units_are_valid(analyze, tmp_path):
     """systemd knows each directive and value, and the commands exist with their options."""
     for unit in UNITS:
         text = unit.read_text()
-        for command in re.findall(r"^ExecStart=/opt/veltrix/bin/veltrix (\S+)(.*)$", text, re.MULTILINE):
+        for command, arguments in re.findall(
+            r"^ExecStart=/opt/veltrix/bin/veltrix (\S+)(.*)$", text, re.MULTILINE
+        ):
             help_run = subprocess.run(
-                [sys.executable, "-m", "veltrix", command[0], "--help"],
+                [sys.executable, "-m", "veltrix", command, "--help"],
                 capture_output=True,
                 text=True,
                 check=True,
             )
-            for option in re.findall(r"--[a-z-]+", command[1]):
+            for option in re.findall(r"--[a-z-]+", arguments):
                 assert option in help_run.stdout
         (tmp_path / unit.name).write_text(text.replace("/opt/veltrix/bin/veltrix", sys.executable))
     analyze("verify", "--recursive-errors=no", *(str(tmp_path / unit.name) for unit in UNITS))

@@ -93,7 +93,7 @@ def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
         home = system / "root"
         wheel = build_wheel(ROOT, home)
         installation, setup = commands("operators/index.md", wheel.name)
-        update, go_back = commands("operators/updating.md", wheel.name)
+        update, rollback = commands("operators/updating.md", wheel.name)
         # The running machine has no network, so the downloads of `veltrix setup` are made beforehand.
         install(system, f"{installation}\napt-get install --yes --download-only {' '.join(PACKAGES)}")
         shutil.copy(engine("litestream"), system / "usr/local/bin")
@@ -105,7 +105,7 @@ def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
             START_FAKE_SERVERS,
             f"printf 'y\\ns3cret\\n' | {setup}",
             update,
-            go_back,
+            rollback,
             SECOND_RUN,
             LOST_DISK,
             FINAL_CHECKS,

@@ -1,7 +1,7 @@
 """Updates the previous release to this version and rolls it back, with the manual's commands.
 
 The same requests are sent before the update, after it and after the rollback. The responses must be equal,
-except for the differences that a `ExpectedChange` entry allows and explains.
+except for the differences that an `ExpectedChange` entry allows and explains.
 """
 
 import io
@@ -94,7 +94,7 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     data = tmp_path / "machine" / "lib" / "veltrix"
     data.mkdir(parents=True)
     PREVIOUS_RELEASE.unpack_embedded(data)
-    update, back = commands("operators/updating.md", new_wheel.name, "Update one machine")
+    update, rollback = commands("operators/updating.md", new_wheel.name, "Update one machine")
     record_responses = (
         "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
     )
@@ -104,11 +104,13 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
         f"cp old/{new_wheel.name} .",
         update,
         f"{record_responses} after.json",
-        back,
+        rollback,
         f"{record_responses} back.json",
     ]
     output = run_as_root(tmp_path, "\n".join(steps))
-    before, after, back = [load_responses(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
+    before, after, rolled_back = [
+        load_responses(tmp_path / f"{name}.json") for name in ("before", "after", "back")
+    ]
     assert re.findall(r"^veltrix (\d\S+)", output, re.MULTILINE) == [
         PREVIOUS,
         __version__,  # the last step of the update
@@ -122,8 +124,8 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     assert unexplained(before, after, EXPECTED_UPDATE_CHANGES) == ""
     assert [
         str(change)
-        for change in differences(before, back)
+        for change in differences(before, rolled_back)
         if not any(entry.explains(change) for entry in EXPECTED_RESTORE_CHANGES)
     ] == []
-    changed_events = {change.path for change in differences(before, back) if change.field == "version"}
+    changed_events = {change.path for change in differences(before, rolled_back) if change.field == "version"}
     assert all(event["payment"]["online"] for key, event in before.items() if key.path in changed_events)

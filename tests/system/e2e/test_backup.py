@@ -21,8 +21,8 @@ async def test_backup_made_under_load_restores_to_a_working_platform(platform: S
     links: list[str] = []
     stop = asyncio.Event()
 
-    async def register(http, first):
-        for number in range(first, first + 100_000):
+    async def register(http, first_number):
+        for number in range(first_number, first_number + 100_000):
             if stop.is_set():
                 return
             response = await http.post(
@@ -54,12 +54,14 @@ async def test_backup_made_under_load_restores_to_a_working_platform(platform: S
     code, out = await restored.run("restore", *source_options, "--json")
     assert (code, json.loads(out)["audit"]) == (0, "PASS"), out
     code, out = await restored.run("restore", *source_options)
-    assert (code, "has data already" in out) == (3, True), out
+    assert code == 3, out
+    assert "has data already" in out, out
     assert (restored.directory / LATEST_BACKUP).read_text() == f"{backup['directory']}\n"
     await restored.start()
     try:
         code, out = await restored.run("restore", *source_options)
-        assert (code, "is in use by process" in out) == (3, True), "a running platform must block a restore"
+        assert code == 3, "a running platform must block a restore"
+        assert "is in use by process" in out, "a running platform must block a restore"
         async with restored.public() as http:
             for link in links_before_backup:
                 assert (await http.get(f"/v1/registrations/{link}")).status_code == 200
@@ -114,6 +116,8 @@ async def test_keep_option_removes_only_older_complete_backups(
 async def test_backup_to_a_full_disk_fails_and_removes_its_partial_copy(
     shared_platform: ServerProcess, tmp_path: Path
 ):
-    with small_disk(tmp_path / "small", 1) as full:
-        code, out = await shared_platform.run("backup", str(full))
-        assert (code, "full" in out, list(full.iterdir())) == (3, True, [])
+    with small_disk(tmp_path / "small", mib=1) as full_disk:
+        code, out = await shared_platform.run("backup", str(full_disk))
+        assert code == 3
+        assert "full" in out
+        assert list(full_disk.iterdir()) == []

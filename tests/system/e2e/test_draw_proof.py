@@ -67,7 +67,8 @@ async def test_published_draw_files_verify_an_entrants_place(tmp_path):
         str(proof.json()["round"]),
     }
     code, out = await platform.run("audit")
-    assert (code, "Repeated 1 draw" in out) == (0, True), out
+    assert code == 0, out
+    assert "Repeated 1 draw" in out, out
 
 
 def _from_now(**duration):

@@ -122,14 +122,14 @@ def _rules_version(directory: Path) -> int:
 
 def _copy(source: Path, target: Path) -> None:
     """Copy a SQLite database that may be in use."""
-    with closing(sqlite3.connect(source)) as read, closing(sqlite3.connect(target)) as written:
-        read.backup(written)
+    with closing(sqlite3.connect(source)) as source_db, closing(sqlite3.connect(target)) as target_db:
+        source_db.backup(target_db)
 
 
-def _count_readable_payloads(directory: Path, email: str, boxes: int = 4) -> int:
+def _count_readable_payloads(directory: Path, email: str, expected_total: int = 4) -> int:
     """Count the log's payloads that still decrypt to data containing `email`.
 
-    `boxes` is the expected number of all payloads: one per registration request, plus one per guest in it.
+    `expected_total` is the number of all payloads: one per registration request, plus one per guest in it.
     """
     keys = [AESGCM(key) for key in _vault_keys(directory)]
     database = sqlite3.connect(f"file:{directory / 'log.db'}?mode=ro", uri=True)
@@ -138,25 +138,29 @@ def _count_readable_payloads(directory: Path, email: str, boxes: int = 4) -> int
     finally:
         database.close()
     payloads = [
-        (envelope.event, box) for envelope in map(decode_command, values) for box in _payloads(envelope)
+        (envelope.event, payload)
+        for envelope in map(decode_command, values)
+        for payload in _payloads(envelope)
     ]
-    assert len(payloads) == boxes
-    return sum(email.encode() in _decrypt(event, box, keys) for event, box in payloads)
+    assert len(payloads) == expected_total
+    return sum(email.encode() in _decrypt(event, payload, keys) for event, payload in payloads)
 
 
 def _payloads(envelope: Envelope) -> list[EncryptedPayload]:
     """Return a command's own encrypted payload and those of its guests."""
     guests = getattr(envelope.body, "guests", None) or ()
-    boxes = [envelope.box, *(guest.box for guest in guests if guest is not None)]
-    return [box for box in boxes if box is not None]
+    payloads = [envelope.box, *(guest.box for guest in guests if guest is not None)]
+    return [payload for payload in payloads if payload is not None]
 
 
-def _decrypt(event: str, box: EncryptedPayload, keys: list[AESGCM]) -> bytes:
+def _decrypt(event: str, payload: EncryptedPayload, keys: list[AESGCM]) -> bytes:
     """Return the plaintext, or empty bytes if none of the keys fits."""
-    aad = f"{event}\0{box.command}\0{box.key_id}\0{box.form_version}".encode()
+    associated_data = f"{event}\0{payload.command}\0{payload.key_id}\0{payload.form_version}".encode()
     for key in keys:
         with suppress(InvalidTag):
-            return key.decrypt(box.sealed[1:13], box.sealed[13:], aad)
+            nonce = payload.sealed[1:13]
+            ciphertext = payload.sealed[13:]
+            return key.decrypt(nonce, ciphertext, associated_data)
     return b""
 
 
@@ -216,7 +220,8 @@ async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Ser
                 await asyncio.sleep(0.05)
         await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         await until(
-            lambda: _count_readable_payloads(platform.directory, EMAIL, 2) == 0, "the keys to be gone"
+            lambda: _count_readable_payloads(platform.directory, EMAIL, expected_total=2) == 0,
+            "the keys to be gone",
         )
     assert await platform.stop() == 0
     for needle in (NAME.encode(), EMAIL.encode(), b"zwetschgenbaum"):

@@ -48,15 +48,15 @@ class Crowd:
     async def _register_until_decided(self, number: int) -> None:
         while number not in self.decisions:
             await self.server_up.wait()
-            wait = self.random.choice(["wait=10", "respond-async"])
+            preference = self.random.choice(["wait=10", "respond-async"])
             if number in self.acknowledged:
-                wait = "wait=10"
+                preference = "wait=10"
             try:
                 async with self.platform.public() as http:
                     response = await http.post(
                         f"/v1/events/{self.event}/registrations",
                         json=person(number),
-                        headers={"idempotency-key": key_of(number), "prefer": wait},
+                        headers={"idempotency-key": key_of(number), "prefer": preference},
                     )
             except httpx.HTTPError:
                 await asyncio.sleep(0)  # the server died; the loop waits for its restart
@@ -110,12 +110,12 @@ async def test_acknowledged_commands_survive_kill_9(platform: ServerProcess) -> 
             row = by_id[response["registration"]["id"]]
             assert row["contact"]["email"] == f"person{number}@example.org"
             assert row["arrival"] == response["registration"]["arrival"]
-    seated = [row for row in rows if row["status"] == "confirmed"]
-    waiting = [row for row in rows if row["status"] == "waitlisted"]
-    assert len(seated) == min(100, len(rows))
-    if waiting:
-        last_seated = max(int(row["arrival"].partition(".")[2]) for row in seated)
-        assert last_seated < min(int(row["arrival"].partition(".")[2]) for row in waiting)
+    confirmed = [row for row in rows if row["status"] == "confirmed"]
+    waitlisted = [row for row in rows if row["status"] == "waitlisted"]
+    assert len(confirmed) == min(100, len(rows))
+    if waitlisted:
+        last_confirmed_offset = max(int(row["arrival"].partition(".")[2]) for row in confirmed)
+        assert last_confirmed_offset < min(int(row["arrival"].partition(".")[2]) for row in waitlisted)
 
     code, out = await platform.run("audit", "--json")
     assert code == 0, out

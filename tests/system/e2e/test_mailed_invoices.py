@@ -50,20 +50,20 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
             "key": key_of(4711), "name": "Ada Lovelace", "email": "billed@example.org", "s0.category": "std",
             "invoice": "true", "invoice.name": "Example Engines Ltd", "invoice.order": "PO 7781",
         }  # fmt: skip
-        sent = await http.post(f"/e/{event}?lang=en", data=form)
-        assert sent.status_code == 303, sent.text
-        [order] = await mails_to(shared_platform, "billed@example.org", 1)
-        files = files_of(order)
+        response = await http.post(f"/e/{event}?lang=en", data=form)
+        assert response.status_code == 303, response.text
+        [order_mail] = await mails_to(shared_platform, "billed@example.org", count=1)
+        files = files_of(order_mail)
         assert list(files) == ["PARTY-0001.pdf"]
         pdf_text = text_of_pdf(files["PARTY-0001.pdf"])
         for text in ("Example Engines Ltd", "PO 7781", "Ada", "DE02 1203", "€119.00 before", "Reference"):
             assert text in pdf_text
-        assert "Invoice PARTY-0001" in order.get_body(("plain",)).get_content()
+        assert "Invoice PARTY-0001" in order_mail.get_body(("plain",)).get_content()
         [registration] = (await organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         await post_payment(PlatformStub(organizer), registration["id"], 11900)
-        _, confirmed = await mails_to(shared_platform, "billed@example.org", 2)
-        assert files_of(confirmed) == files, "a document never changes"
-        assert confirmed["subject"] == "Your place"
+        _, confirmation_mail = await mails_to(shared_platform, "billed@example.org", count=2)
+        assert files_of(confirmation_mail) == files, "a document never changes"
+        assert confirmation_mail["subject"] == "Your place"
 
 
 async def test_mails_without_an_invoice_do_not_wait(shared_platform: ServerProcess):
@@ -78,9 +78,9 @@ async def test_mails_without_an_invoice_do_not_wait(shared_platform: ServerProce
                 f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(number)}
             )
             assert response.status_code == 201, response.text
-        await mails_to(shared_platform, "person910@", 1)
+        await mails_to(shared_platform, "person910@", count=1)
         assert not shared_platform.mails("person909@")
-        [last] = await mails_to(shared_platform, "person909@", 1)
+        [last] = await mails_to(shared_platform, "person909@", count=1)
         assert list(files_of(last)) == ["PARTY-0010.pdf"]
 
 
@@ -98,13 +98,13 @@ async def test_mails_after_an_invoice_correction_attach_cancellation_and_replace
         registration = created.json()["registration"]["id"]
         buyer = {"name": "Example Engines Ltd", "street": "1 Example Road", "city": "London", "country": "GB"}
         buyer["postal_code"] = "N1 1AA"
-        [first] = await mails_to(shared_platform, "person4712@", 1)
+        [first] = await mails_to(shared_platform, "person4712@", count=1)
         assert list(files_of(first)) == ["PARTY-0001.pdf"]
         for resource, content in (("invoices", {"buyer": buyer}), ("tickets", {})):
             path = f"/v1/registrations/{registration}/{resource}"
             response = await organizer.post(path, json=content, headers={"idempotency-key": key_of(4713)})
             assert response.status_code < 300, response.text
-        _, *others = await mails_to(shared_platform, "person4712@", 3)
+        _, *others = await mails_to(shared_platform, "person4712@", count=3)
         for mail in others:
             assert list(files_of(mail)) == ["PARTY-0002.pdf", "PARTY-0003.pdf"]
             assert "Your bookkeeping needs both." in " ".join(mail.get_body(("plain",)).get_content().split())
@@ -123,19 +123,19 @@ async def test_mails_ask_for_a_missing_address_and_confirm_that_the_invoice_is_p
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(4714)}
         )
         registration = created.json()["registration"]["id"]
-        await mails_to(shared_platform, "person4714@", 1)  # else the next one may overtake it
+        await mails_to(shared_platform, "person4714@", count=1)  # else the next one may overtake it
         path = f"/v1/registrations/{registration}/seats"
         added = await organizer.post(
             path, json={"category": "std"}, headers={"idempotency-key": key_of(4715)}
         )
         assert added.status_code == 200, added.text
-        await mails_to(shared_platform, "person4714@", 2)
+        await mails_to(shared_platform, "person4714@", count=2)
         await post_payment(PlatformStub(organizer), registration, 35700)
-        mails = await mails_to(shared_platform, "person4714@", 3)
+        mails = await mails_to(shared_platform, "person4714@", count=3)
         bodies = [" ".join(mail.get_body(("plain",)).get_content().split()) for mail in mails]
         assert ["needs your full address" in text for text in bodies] == [False, True, True]
-        settled = "Invoice PARTY-0003 is paid: we have received €357.00."
-        assert [settled in text for text in bodies] == [False, False, True]
+        paid_note = "Invoice PARTY-0003 is paid: we have received €357.00."
+        assert [paid_note in text for text in bodies] == [False, False, True]
 
 
 async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfer(
@@ -144,8 +144,8 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
-        terms = {"at_door": True, "transfer": BANK}
-        event = await shared_platform.open_event(key, **(TAXED_EVENT | {"payment": terms}))
+        payment_methods = {"at_door": True, "transfer": BANK}
+        event = await shared_platform.open_event(key, **(TAXED_EVENT | {"payment": payment_methods}))
         ids = []
         for number, method in ((4716, "at_door"), (4717, "transfer")):
             created = await organizer.post(
@@ -154,12 +154,12 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
                 headers={"idempotency-key": key_of(number)},
             )
             ids.append(created.json()["registration"]["id"])
-        [order] = await mails_to(shared_platform, "person4716@", 1)
-        [pdf_text] = [text_of_pdf(pdf) for pdf in files_of(order).values()]
+        [order_mail] = await mails_to(shared_platform, "person4716@", count=1)
+        [pdf_text] = [text_of_pdf(pdf) for pdf in files_of(order_mail).values()]
         assert "Please pay €119.00 at the entrance of the event on " in " ".join(pdf_text.split())
         await post_payment(PlatformStub(organizer), ids[0], 11900)
-        _, confirmed = await mails_to(shared_platform, "person4716@", 2)
-        body = " ".join(confirmed.get_body(("plain",)).get_content().split())
+        _, confirmation_mail = await mails_to(shared_platform, "person4716@", count=2)
+        body = " ".join(confirmation_mail.get_body(("plain",)).get_content().split())
         assert "Invoice PARTY-0001 is paid: we have received €119.00." in body
         reminder = texts("en", "console")["payment_reminder"]
         message = {
@@ -172,8 +172,8 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
             },
             "send": {"when": "now"},
         }
-        sent = await organizer.post(f"/v1/events/{event}/messages", json=message)
-        assert sent.status_code == 201, sent.text
-        _, reminded = await mails_to(shared_platform, "person4717@", 2)
-        assert list(files_of(reminded)) == ["PARTY-0002.pdf"]
-        assert "Please transfer €119 " in reminded.get_body(("plain",)).get_content()
+        response = await organizer.post(f"/v1/events/{event}/messages", json=message)
+        assert response.status_code == 201, response.text
+        _, reminder_mail = await mails_to(shared_platform, "person4717@", count=2)
+        assert list(files_of(reminder_mail)) == ["PARTY-0002.pdf"]
+        assert "Please transfer €119 " in reminder_mail.get_body(("plain",)).get_content()

@@ -71,12 +71,14 @@ async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path)
                 await wait_for_notices(client, channel, PEOPLE) for channel in ("webhook", "email")
             ]
         assert await platform.stop() == 0
-    unknown = sum(row["outcome"] == "unknown" for view in webhooks for row in view["attempts"])
+    unknown_attempts = sum(
+        attempt["outcome"] == "unknown" for delivery in webhooks for attempt in delivery["attempts"]
+    )
     duplicates = len(receiver.ids) - len(set(receiver.ids))
-    assert len({view["notice"]["fact"] for view in webhooks}) == len(webhooks) == PEOPLE
-    assert len({view["notice"]["fact"] for view in mails}) == len(mails) == PEOPLE
-    assert set(receiver.ids) == {view["notice"]["id"] for view in webhooks}
-    assert 1 <= received_before_kill <= duplicates <= unknown
+    assert len({delivery["notice"]["fact"] for delivery in webhooks}) == len(webhooks) == PEOPLE
+    assert len({delivery["notice"]["fact"] for delivery in mails}) == len(mails) == PEOPLE
+    assert set(receiver.ids) == {delivery["notice"]["id"] for delivery in webhooks}
+    assert 1 <= received_before_kill <= duplicates <= unknown_attempts
     assert len(platform.mails()) == PEOPLE, "the spool must not store a notice twice"
 
 
@@ -109,9 +111,11 @@ async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
         async with platform.organizer(key) as client:
             mails = await wait_for_notices(client, "email", PEOPLE)
         assert await platform.stop() == 0
-    unknown = sum(row["outcome"] == "unknown" for view in mails for row in view["attempts"])
+    unknown_attempts = sum(
+        attempt["outcome"] == "unknown" for delivery in mails for attempt in delivery["attempts"]
+    )
     messages = Counter((to[0], message_from_bytes(mail)["Message-ID"]) for _, to, mail, _ in server.accepted)
-    assert len({view["notice"]["fact"] for view in mails}) == len(mails) == PEOPLE
+    assert len({delivery["notice"]["fact"] for delivery in mails}) == len(mails) == PEOPLE
     assert sorted(to for to, _ in messages) == [f"person{number}@example.org" for number in range(PEOPLE)]
     assert all(login == {"tls": True, "login": True} for *_, login in server.accepted)
-    assert 1 <= received_before_kill <= messages.total() - len(messages) <= unknown
+    assert 1 <= received_before_kill <= messages.total() - len(messages) <= unknown_attempts

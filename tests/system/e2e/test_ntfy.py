@@ -101,7 +101,7 @@ async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic,
         try:
             target = Target("embedded", "veltrix-1", platform.url.removeprefix("http://"))
             (tmp_path / "prometheus").mkdir()
-            with prometheus(engine_tools, tmp_path / "prometheus", [target], 15) as monitoring:
+            with prometheus(engine_tools, tmp_path / "prometheus", [target], interval_s=15) as monitoring:
                 await asyncio.to_thread(expire_and_wait, await platform.key(), monitoring)
         finally:
             await platform.stop()

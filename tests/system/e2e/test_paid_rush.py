@@ -67,26 +67,26 @@ async def buy_ticket(browsers, fake_stripe, event, number):
     shown_s = time.monotonic()
     while True:
         assert page.status == 200, page.body
-        after_s, next_url = REFRESH.search(page.body.decode()).groups()
+        refresh_s, next_url = REFRESH.search(page.body.decode()).groups()
         if next_url.startswith(fake_stripe.url):
             break
         if estimate := WAIT_ESTIMATE.search(page.body.decode()):
             estimate_s = estimate_s or int(estimate[1]) * (60 if estimate[2] == "minute" else 1)
-        await asyncio.sleep(int(after_s))
+        await asyncio.sleep(int(refresh_s))
         page = await browsers.request("GET", next_url)
     took_s, waited_s = time.monotonic() - began_s, time.monotonic() - shown_s
     assert estimate_s or waited_s < UNANNOUNCED_WAIT_MAX_S, (
         f"somebody waited {waited_s:.0f} s and was not told how long"
     )
     assert fake_stripe.pay(next_url.rpartition("/")[2])
-    back = await browsers.request("GET", f"/r/{link}/paid?lang=en")
-    assert back.status == 303
+    return_response = await browsers.request("GET", f"/r/{link}/paid?lang=en")
+    assert return_response.status == 303
     return took_s, estimate_s
 
 
-async def median_registration_s(browsers, event, first, until):
+async def median_registration_s(browsers, event, first_number, until):
     """Register repeatedly until the future `until` is done, and return the median duration."""
-    times_s, number = [], first
+    times_s, number = [], first_number
     while not until.done():
         times_s.append((await timed_register(browsers, event, number))[1])
         number += 1
@@ -129,7 +129,7 @@ async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_lim
             *(buy_ticket(browsers, fake_stripe, event, number) for number in range(1, PEOPLE + 1))
         )
         during_s = await median_registration_s(other_browsers, other_event, 60_000, rush)
-        waited = sorted(await rush)
+        waits = sorted(await rush)
         took_s, cpu = time.monotonic() - began_s, psutil.Process(platform.process.pid).cpu_times()
         rows = []
         while sum(row["status"] == "confirmed" for row in rows) < PEOPLE:
@@ -137,13 +137,17 @@ async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_lim
             rows = await platform.export(key, event)
         await browsers.close()
         await other_browsers.close()
-        complete = [page for page in fake_stripe.payments.values() if page.state == "complete"]
+        paid_checkouts = [
+            checkout for checkout in fake_stripe.payments.values() if checkout.state == "complete"
+        ]
+    median_wait_s, _ = waits[PEOPLE // 2]
+    longest_wait_s, announced_wait_s = waits[-1]
     sys.stdout.write(
-        f"{PEOPLE} paid in {took_s:.0f} s; payment page after {waited[PEOPLE // 2][0]:.0f} s (median), "
-        f"{waited[-1][0]:.0f} s (longest, {waited[-1][1]} s were told); "
+        f"{PEOPLE} paid in {took_s:.0f} s; payment page after {median_wait_s:.0f} s (median), "
+        f"{longest_wait_s:.0f} s (longest, {announced_wait_s} s were announced); "
         f"refused as too many: {fake_stripe.refused_as_too_many}; "
         f"CPU of the platform: {cpu.user + cpu.system:.0f} s; "
         f"another event: {before_s * 1000:.0f} ms before, {during_s * 1000:.0f} ms meanwhile\n"
     )
-    assert len(complete) == len(fake_stripe.payments) == PEOPLE
+    assert len(paid_checkouts) == len(fake_stripe.payments) == PEOPLE
     assert fake_stripe.refused_as_too_many < PEOPLE / 10

@@ -1,7 +1,7 @@
 """Tests that a payment and its refund are neither lost nor repeated when the server is killed at any step.
 
 The payment providers are fakes. `Buyer.kill_server_at` arranges a kill -9 of the server at a request to the
-provider, and `Buyer.deaths` counts those kills.
+provider, and `Buyer.kill_count` counts those kills.
 """
 
 from __future__ import annotations
@@ -78,14 +78,15 @@ async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platfo
         buyer = Buyer(platform, fake_provider, key)
         await buyer.request("PUT", "/v1/payment-account", fake_provider.account)
         event = await platform.open_event(key, payment={"online": {}})
-        order = await buyer.request("POST", f"/v1/events/{event}/registrations", person(1), 1)
+        order = await buyer.request("POST", f"/v1/events/{event}/registrations", person(1), number=1)
         path = f"/v1/registrations/{order['registration']['id']}"
-        buyer.kill_server_at(("POST", "payments"), "after", 0.0)
+        buyer.kill_server_at(("POST", "payments"), "after", later_s=0.0)
         payment = await buyer.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
         checkout = fake_provider.payments[payment["url"].rpartition("/")[2]]
         assert fake_provider.pay(checkout.id)
         async with platform.public() as http:
             await http.get(httpx.URL(checkout.sent["redirectUrl"]).path)
         await buyer.until(path, lambda body: body["registration"]["status"] == "confirmed")
-        assert (buyer.deaths, "webhookUrl" in checkout.sent) == (1, False)
+        assert buyer.deaths == 1
+        assert "webhookUrl" not in checkout.sent
         await platform.stop()

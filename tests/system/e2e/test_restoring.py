@@ -115,7 +115,9 @@ async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_
     assert _decision_fields(await platform.export(key, event)) == before
     code, out = await platform.run("audit", "--json")
     audit = json.loads(out)
-    assert (code, audit["difference"], audit["journal"]["problems"]) == (1, None, []), out
+    assert code == 1, out
+    assert audit["difference"] is None, out
+    assert audit["journal"]["problems"] == [], out
     assert [loss["owner"] for loss in audit["vault"]["losses"]] == ["person", "person"]
 
 
@@ -142,7 +144,7 @@ async def test_mails_of_replayed_decisions_are_held_until_the_operator_sends_the
     assert (report["held"], report["unplanned"]) == (
         0,
         2,
-    )  # these two are held as soon as they are planned
+    )  # The two mails are not queued yet ("unplanned"). They will be held as soon as they are.
     await platform.start()
     (link,) = await _register(platform, event, 4)
     assert link
@@ -185,7 +187,8 @@ async def test_server_refuses_to_start_until_an_interrupted_restore_is_completed
     assert await platform.stop() == 0
     (platform.directory / "restoring").touch()
     code, out = await platform.run("serve", "--port", "0")
-    assert (code, "veltrix restore" in out) == (3, True), out
+    assert code == 3, out
+    assert "veltrix restore" in out, out
     code, out = await platform.run("restore")
     assert code == 0, out
     await platform.start()
@@ -202,7 +205,8 @@ async def test_lost_log_is_replaced_by_a_new_generation_that_keeps_links_and_ord
     for file in platform.directory.glob("log.db*"):
         file.unlink()
     code, out = await platform.run("restore")
-    assert (code, "--new-log" in out) == (3, True), out
+    assert code == 3, out
+    assert "--new-log" in out, out
     code, out = await platform.run("restore", "--new-log", "--json")
     assert code == 0, out
     assert json.loads(out)["generation"] == 1
@@ -218,9 +222,12 @@ async def test_lost_log_is_replaced_by_a_new_generation_that_keeps_links_and_ord
     assert [row["arrival"].split(".")[0] for row in rows] == ["0", "0", "0", "1"]
     assert await platform.stop() == 0
     code, out = await platform.run("restore", "--new-log")
-    assert (code, "belongs to this ledger" in out) == (3, True), out
+    assert code == 3, out
+    assert "belongs to this ledger" in out, out
     code, out = await platform.run("audit")
-    assert (code, "lead to its checkpoint" in out) == (0, True), out
+    assert code == 0, out
+    assert "lead to its checkpoint" in out, out
     code, out = await platform.run("backup", str(tmp_path / "backups"))
-    assert (code, "VERDICT PASS" in out) == (0, True), out
+    assert code == 0, out
+    assert "VERDICT PASS" in out, out
     assert len(list((tmp_path / "backups").glob("*Z/backup.json"))) == 1

@@ -27,7 +27,7 @@ def use_provider(platform: ServerProcess, provider: Provider) -> None:
 
 async def buy(client: Buyer, event: str, number: int):
     """Buy a ticket, and return the registration's path, the payment id and the provider's payment."""
-    order = await client.request("POST", f"/v1/events/{event}/registrations", person(number), number)
+    order = await client.request("POST", f"/v1/events/{event}/registrations", person(number), number=number)
     path = f"/v1/registrations/{order['registration']['id']}"
     payment = await client.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
     checkout_id = payment["url"].rpartition("/")[2]
@@ -50,7 +50,7 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         assert (await platform.run("backup", str(tmp_path / "backups")))[0] == 0
         _, _, lost_checkout = await buy(client, event, 2)
         await client.request(
-            "POST", f"{ada_path}/refunds", {"payment": ada_payment, "amount_minor": 250}, 100
+            "POST", f"{ada_path}/refunds", {"payment": ada_payment, "amount_minor": 250}, number=100
         )
         await until(lambda: bool(ada_checkout.refunds), "the refund")
         await platform.stop()
@@ -58,7 +58,9 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
 
         (backup,) = (tmp_path / "backups").iterdir()
         code, out = await platform.run("restore", "--from", str(backup))
-        assert (code, "PASS:" in out, "VERDICT OPEN: the services can be started" in out) == (0, False, True)
+        assert code == 0
+        assert "PASS:" not in out
+        assert "VERDICT OPEN: the services can be started" in out
         assert "took over 0 payments and 1 refunds" in out
         assert "Card Holder <person2@example.org> paid €25.00" in out
         assert f"pi_{lost_checkout.id}" in out
@@ -72,10 +74,12 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         kinds = sorted(item["kind"] for item in json.loads(out)["open_items"])
         assert (code, kinds) == (1, ["paused_sales", "refunded_ticket", "unknown_payment"])
         code, out = await platform.run("restore", "--check")
-        assert (code, "person2@example.org" in out, "VERDICT OPEN" in out) == (1, True, True)
+        assert code == 1
+        assert "person2@example.org" in out
+        assert "VERDICT OPEN" in out
         assert (await platform.run("restore", "--check", "--new-log"))[0] == 2
-        await client.request("POST", f"{ada_path}/cancel", {}, 101)
-        await client.request("POST", f"{ada_path}/money-returns", {}, 102)
+        await client.request("POST", f"{ada_path}/cancel", {}, number=101)
+        await client.request("POST", f"{ada_path}/money-returns", {}, number=102)
         await until(lambda: ada_checkout.refunded == 2500, "the rest of the refund")
         (item,) = (await client.request("GET", "/v1/unaccounted-payments"))["items"]
         await client.request("POST", f"/v1/unaccounted-payments/{item['id']}/settle", {"action": "refund"})
@@ -107,8 +111,6 @@ async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp
         report = json.loads((await platform.run("restore", "--json"))[1])
         assert report["counts"] == {"payments": len(paid), "payments_taken_over": 0, "refunds_taken_over": 1}
         kinds = {item["kind"] for item in report["open_items"]}
-        assert (report["can_start"], kinds & {"not_compared", "unknown_payment", "excess_refund"}) == (
-            True,
-            set(),
-        )
+        assert report["can_start"] is True
+        assert kinds & {"not_compared", "unknown_payment", "excess_refund"} == set()
         assert not stripe.refused_changes

@@ -122,15 +122,15 @@ async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
         tree[name][0].start_ns for name in (REQUEST_SPAN, "append", "process", "publish", "send notice")
     ]
     assert all(later > earlier - CLOCK_TOLERANCE_NS for earlier, later in pairwise(starts)), starts
-    [sent], [process] = tree["send notice"], tree["process"]
-    assert sent.attributes["veltrix.outcome"] == "accepted"
-    assert not sent.failed
+    [send_span], [process_span] = tree["send notice"], tree["process"]
+    assert send_span.attributes["veltrix.outcome"] == "accepted"
+    assert not send_span.failed
     assert root.attributes["http.response.status_code"] == 201
-    [batch] = [span for span in spans if (span.trace_id, span.span_id) in process.links]
+    [batch] = [span for span in spans if (span.trace_id, span.span_id) in process_span.links]
     assert batch.name == "batch"
-    assert (trace_id, process.span_id) in batch.links
-    parts = {span.name for span in spans if span.parent_id == batch.span_id}
-    assert parts == {"load", "decide", "commit"}
+    assert (trace_id, process_span.span_id) in batch.links
+    batch_children = {span.name for span in spans if span.parent_id == batch.span_id}
+    assert batch_children == {"load", "decide", "commit"}
 
 
 async def test_valid_traceparent_is_continued_and_invalid_ones_start_a_new_trace(
@@ -159,7 +159,7 @@ async def test_callers_sampled_flag_counts_only_when_callers_are_trusted(
     tmp_path: Path, collector: Collector
 ) -> None:
     for trusted in (False, True):
-        platform = TracedPlatform(tmp_path / f"trusted-{trusted}", collector.url, "0", trust=trusted)
+        platform = TracedPlatform(tmp_path / f"trusted-{trusted}", collector.url, ratio="0", trust=trusted)
         await platform.start()
         event = await platform.open_event(await platform.key())
         await register(platform, 1, event)

@@ -37,7 +37,7 @@ from veltrix.ports.isolation import Limit, TaskFailed
 class FailingIsolation:
     """A task runner whose tasks always exceed the memory limit."""
 
-    async def run(self, task, content, most):
+    async def run(self, task, content, task_limits):
         raise TaskFailed(Limit.MEMORY)
 
 
@@ -46,22 +46,22 @@ async def test_mail_gets_the_pdf_or_a_link_if_rendering_fails():
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         registration = await platform.service.base.ports.queries.registration(registration)
-        entry = await platform.service.base.event_cache.find(event)
-        notice = "ntc_1", entry.event, registration, registration.invoices, "en"
+        cached_event = await platform.service.base.event_cache.find(event)
+        find_args = "ntc_1", cached_event.event, registration, registration.invoices, "en"
         working, failing = (
-            await invoice_attachments(platform, Processes(1)),
+            await invoice_attachments(platform, Processes(max_concurrent=1)),
             await invoice_attachments(platform, FailingIsolation()),
         )
-        assert isinstance(working.find(*notice), float)
-        [file] = await wait_for_attachments(working, *notice)
+        assert isinstance(working.find(*find_args), float)
+        [file] = await wait_for_attachments(working, *find_args)
         assert (file.title, file.name, file.number) == ("Invoice PARTY-0001", "PARTY-0001.pdf", 1)
         assert "PARTY-0001" in text_of_pdf(file.content)
-        [link] = await wait_for_attachments(failing, *notice)
+        [link] = await wait_for_attachments(failing, *find_args)
         assert (link.title, link.content) == ("Invoice PARTY-0001", b"")
-        [german] = await wait_for_attachments(failing, *notice[:-1], "de")
+        [german] = await wait_for_attachments(failing, *find_args[:-1], "de")
         assert german.title == "Rechnung PARTY-0001", "in the language of the mail"
-        for files in (working, failing):
-            await files.close()
+        for attachment_source in (working, failing):
+            await attachment_source.close()
 
 
 async def test_mail_gets_a_link_when_the_rendering_backlog_is_too_long(monkeypatch):
@@ -71,13 +71,13 @@ async def test_mail_gets_a_link_when_the_rendering_backlog_is_too_long(monkeypat
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         registration = await platform.service.base.ports.queries.registration(registration)
-        entry = await platform.service.base.event_cache.find(event)
-        files = await invoice_attachments(platform, Processes(1))
-        invoice_args = entry.event, registration, registration.invoices, "en"
-        assert isinstance(files.find("ntc_1", *invoice_args), float)
-        [link] = files.find("ntc_2", *invoice_args)
+        cached_event = await platform.service.base.event_cache.find(event)
+        attachment_source = await invoice_attachments(platform, Processes(max_concurrent=1))
+        invoice_args = cached_event.event, registration, registration.invoices, "en"
+        assert isinstance(attachment_source.find("ntc_1", *invoice_args), float)
+        [link] = attachment_source.find("ntc_2", *invoice_args)
         assert (link.title, link.content) == ("PARTY-0001", b"")
-        await files.close()
+        await attachment_source.close()
 
 
 class PausedIsolation:
@@ -95,7 +95,7 @@ class PausedIsolation:
     def get_running_loop(self):
         return self
 
-    async def run(self, task, content, most):
+    async def run(self, task, content, task_limits):
         if not self.paused_s:
             self.paused_s = 600
             raise TaskFailed(Limit.TIME)
@@ -107,9 +107,9 @@ async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypat
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         registration = await platform.service.base.ports.queries.registration(registration)
-        entry = await platform.service.base.event_cache.find(event)
-        invoice_args = entry.event, registration, registration.invoices, "en"
-        files = await invoice_attachments(platform, PausedIsolation(monkeypatch))
+        cached_event = await platform.service.base.event_cache.find(event)
+        invoice_args = cached_event.event, registration, registration.invoices, "en"
+        attachment_source = await invoice_attachments(platform, PausedIsolation(monkeypatch))
         vault, failures = platform.service.base.ports.vault, [Unavailable("the connection timed out")]
 
         async def read_after_a_failure(_, registrations):
@@ -118,11 +118,11 @@ async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypat
             return await read_texts(vault, registrations)
 
         monkeypatch.setattr(attachments, "read_texts", read_after_a_failure)
-        [file] = await wait_for_attachments(files, "ntc_0", *invoice_args)
+        [file] = await wait_for_attachments(attachment_source, "ntc_0", *invoice_args)
         assert file.content == b"%PDF"
-        backlog = [files.find(f"ntc_{number}", *invoice_args) for number in range(1, 200)]
+        backlog = [attachment_source.find(f"ntc_{number}", *invoice_args) for number in range(1, 200)]
         assert all(isinstance(result, float) for result in backlog), "they wait for their PDFs"
-        await files.close()
+        await attachment_source.close()
 
 
 async def test_mail_with_a_multi_date_invoice_shows_the_total_and_not_the_first_date():
@@ -130,14 +130,14 @@ async def test_mail_with_a_multi_date_invoice_shows_the_total_and_not_the_first_
         events, (first, *_) = await book_dates_payable_at_door(platform)
         registration = await platform.service.base.ports.queries.registration(first)
         event = (await platform.service.base.event_cache.find(events[0])).event
-        files = await invoice_attachments(platform, FailingIsolation())
-        attached = await wait_for_attachments(
-            files, "ntc_1", event, registration, registration.invoices, "en"
+        attachment_source = await invoice_attachments(platform, FailingIsolation())
+        mail_attachments = await wait_for_attachments(
+            attachment_source, "ntc_1", event, registration, registration.invoices, "en"
         )
-        await files.close()
+        await attachment_source.close()
     event = replace(event, spec=replace(event.spec, venue=event.spec.title))
     data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
-    mail = parse_mail(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
+    mail = parse_mail(Renderer(SENDER, SIGNER, TEXTS).mail(data, mail_attachments).content)
     for body in (mail.text, mail.visible_text):
         assert "for €75.00 covers: " in body
         assert [detail for detail in ("€25.00", "10:00", "Standard") if detail in body] == []
@@ -165,11 +165,11 @@ async def test_the_mail_with_a_corrected_booking_invoice_does_not_show_the_refun
         assert (await invoices(platform, first))[-1] == (False, 1000)
         registration = await platform.ledger.registration(first)
         event = (await platform.ledger.event(events[0])).event
-        files = await invoice_attachments(platform, FailingIsolation())
-        attached = await wait_for_attachments(
-            files, "ntc_1", event, registration, registration.invoices[-2:], "en"
+        attachment_source = await invoice_attachments(platform, FailingIsolation())
+        mail_attachments = await wait_for_attachments(
+            attachment_source, "ntc_1", event, registration, registration.invoices[-2:], "en"
         )
-        await files.close()
+        await attachment_source.close()
     data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
-    mail = parse_mail(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
+    mail = parse_mail(Renderer(SENDER, SIGNER, TEXTS).mail(data, mail_attachments).content)
     assert [amount for amount in ("€15", "€25") if amount in mail.text] == []

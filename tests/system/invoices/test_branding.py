@@ -43,20 +43,22 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
 
         await platform.organizer.put("/v1/branding", json={})
         await request_invoice(platform, (await register_buyer(platform, event, "Bo"))[1])
-        registration, entry = (
+        registration, cached_event = (
             await base.ports.queries.registration(registration_id),
             await base.event_cache.find(event),
         )
         with zipfile.ZipFile(io.BytesIO(await books(platform, registration.invoices[0].date[:7]))) as archive:
             assert archive.read("PARTY-0001.pdf") == original_pdf
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")
-        files = await invoice_attachments(platform, Processes(1))
-        [mailed] = await wait_for_attachments(
-            files, "ntc_1", entry.event, registration, registration.invoices, "en"
+        attachment_source = await invoice_attachments(platform, Processes(max_concurrent=1))
+        [attachment] = await wait_for_attachments(
+            attachment_source, "ntc_1", cached_event.event, registration, registration.invoices, "en"
         )
-        await files.close()
-        assert mailed.content == original_pdf
+        await attachment_source.close()
+        assert attachment.content == original_pdf
 
-        await platform.service.features.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
+        await platform.service.features.invoices.keys.destroy(
+            cached_event, registration.invoices[0].box.key_id
+        )
         await set_branding(platform, "#111111")
         assert (await platform.public.get(logo)).status_code == 404

@@ -42,9 +42,9 @@ def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
             invoice, texts = any_invoice(random)
             name = f"{random.choice([*NAMES_BY_SCRIPT.values()])} 🎉"
             texts = structs.replace(texts, buyer=InvoiceParty(name, city="Wien", country="AT"))
-            sheet = render_input_of(replace(invoice, language=language), texts)
+            render_input = render_input_of(replace(invoice, language=language), texts)
             files.append(tmp_path / f"{language}-{len(files)}.pdf")
-            files[-1].write_bytes(render_pdf(compiler, template(), branding_template_data(), sheet))
+            files[-1].write_bytes(render_pdf(compiler, template(), branding_template_data(), render_input))
     corrupted = tmp_path / "wrong.pdf"
     corrupted.write_bytes(files[0].read_bytes().replace(b"fx:ConformanceLevel", b"fx:ConformanceLevle"))
     violations = broken_rules([*files, corrupted])

@@ -48,9 +48,9 @@ async def test_documents_obey_the_official_rules(tmp_path):
     with zipfile.ZipFile(jar) as archive:
         stylesheet = archive.extract(STYLESHEET, tmp_path)
     random = Random(6)
-    documents = await documents_of_all_kinds(GERMAN_SELLER, [PUBLIC_BODY], (19, 7))
+    documents = await documents_of_all_kinds(GERMAN_SELLER, [PUBLIC_BODY], rates=(19, 7))
     documents += [electronic_of(*random_xrechnung(random)) for _ in range(10)]
-    without_contact = await documents_of_all_kinds(SELLER, [PUBLIC_BODY], (19, 7))
+    without_contact = await documents_of_all_kinds(SELLER, [PUBLIC_BODY], rates=(19, 7))
     with rule_set(stylesheet) as xrechnung_rules, rule_set(EN_16931) as european_rules:
         for xml in documents:
             facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")

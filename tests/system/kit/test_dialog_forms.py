@@ -80,7 +80,9 @@ async def test_a_file_and_typed_text_survive_errors_and_questions(dialog_tab):
     await tab.open_dialog("Ask")
     await tab.click("Back")
     await tab.follow("Leave")
-    assert (b"Ada;Grace" in bodies[-1], b"typed" in bodies[-1], len(bodies)) == (True, True, 3)
+    assert b"Ada;Grace" in bodies[-1]
+    assert b"typed" in bodies[-1]
+    assert len(bodies) == 3
     assert await tab.run("location.hostname + location.hash") == "localhost#end"
 
 
@@ -89,4 +91,5 @@ async def test_preview_updates_while_the_field_keeps_its_typed_text(dialog_tab):
     await tab.run("document.querySelector('[name=note]').focus()")
     await tab.type("typed")
     await tab.until("document.querySelector('#echo').textContent === 'Previewed'")
-    assert (b"preview" in bodies[0], await tab.run("document.activeElement.value")) == (True, "typed")
+    assert b"preview" in bodies[0]
+    assert await tab.run("document.activeElement.value") == "typed"

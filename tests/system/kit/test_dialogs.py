@@ -125,6 +125,7 @@ async def test_menus_open_and_close_without_popovers(team_page):
     assert await tab.run(visible_menus) == 0
     for closer in (".menu.open [popovertargetaction=hide]", "h1"):
         await tab.run("[...document.querySelectorAll('[popovertarget]')].find((b) => b.offsetParent).click()")
-        assert (await tab.run(visible_menus), await tab.off_screen()) == (1, [])
+        assert await tab.run(visible_menus) == 1
+        assert await tab.off_screen() == []
         await tab.run(f"document.querySelector('{closer}').click()")
         assert await tab.run(visible_menus) == 0

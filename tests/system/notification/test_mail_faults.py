@@ -21,12 +21,12 @@ from veltrix.ports.notification.notices import NoticeStatus
 
 def arrival_counts(server: MailServer) -> Counter[str]:
     """Return how often each Message-ID arrived."""
-    return Counter(str(message_from_bytes(mail[2])["Message-ID"]) for mail in server.accepted)
+    return Counter(str(message_from_bytes(content)["Message-ID"]) for _, _, content, _ in server.accepted)
 
 
 async def notice_statuses(harness: NotificationHarness) -> list[NoticeStatus]:
     """Return the status of every notice of the ledger's registrations."""
-    ids = {fact.fact.registration.id: None for fact in harness.facts if fact.fact.registration is not None}
+    ids = {entry.fact.registration.id: None for entry in harness.facts if entry.fact.registration is not None}
     return [
         status
         for registration in ids
@@ -77,7 +77,7 @@ async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(
         await run_retries(harness, service)
         assert await notice_statuses(harness) == [NoticeStatus.ACCEPTED] * 2
         assert list(arrival_counts(server).values()) == [times, times]
-        assert len({mail[2] for mail in server.accepted}) == 2
+        assert len({content for _, _, content, _ in server.accepted}) == 2
 
 
 async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
@@ -86,7 +86,7 @@ async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
     attempt_numbers = iter(range(10_000))
     real_reply = server._reply_to
 
-    async def failing(step, smtp):
+    async def reply_with_faults(step, smtp):
         fault = (
             faults[next(attempt_numbers) % len(faults)]
             if step == "DATA" and len(server.accepted) < 40
@@ -97,7 +97,7 @@ async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
             return fault
         return await real_reply(step, smtp)
 
-    server._reply_to = failing  # type: ignore[method-assign]  # injects the faults
+    server._reply_to = reply_with_faults  # type: ignore[method-assign]  # injects the faults
     async with mailing(server, stores, connections=3) as (harness, service, _):
         event = await harness.event(event_with_capacity(60))
         for number in range(60):

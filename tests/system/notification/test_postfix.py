@@ -49,14 +49,14 @@ async def test_rate_limited_mails_are_delayed_and_arrive_once(host, tmp_path, po
     Each case uses its own mailboxes, from number `first` on.
     """
     mailboxes = [f"box{first + number}" for number in range(2 * MAILS_PER_PERIOD)]
-    refusals = host.logs().count("rate limit exceeded")
+    earlier_refusals = host.logs().count("rate limit exceeded")
     async with mail_account_harness(tmp_path, tls=host.tls) as harness:
         event = await harness.platform.open_event()
         (await save_account(harness, "box0", getattr(host, port))).raise_for_status()
         await harness.invite(event, *(f"{name}@{DOMAIN}" for name in mailboxes))
         await harness.until_invitations(event, sent=len(mailboxes))
         await until(lambda: all(len(host.unread(name)) == 1 for name in mailboxes))
-    assert host.logs().count("rate limit exceeded") > refusals
+    assert host.logs().count("rate limit exceeded") > earlier_refusals
 
 
 @pytest.mark.parametrize(("mailbox", "security"), [("box1", "tls"), ("box2", "starttls")])
@@ -70,8 +70,10 @@ async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mai
     imap = {"host": "127.0.0.1", "port": host.imaps if security == "tls" else host.imap, "security": security}
     async with mail_account_harness(tmp_path, tls=host.tls) as harness:
         platform, event = harness.platform, await harness.platform.open_event()
-        misnamed = await save_account(harness, mailbox, host.smtp, imap=imap | {"host": "alias.test"})
-        assert [error["field"] for error in misnamed.json()["errors"]] == ["/imap/host"]
+        wrong_host_response = await save_account(
+            harness, mailbox, host.smtp, imap=imap | {"host": "alias.test"}
+        )
+        assert [error["field"] for error in wrong_host_response.json()["errors"]] == ["/imap/host"]
         (await save_account(harness, mailbox, host.smtp)).raise_for_status()
         await platform.register(event, person() | {"contact": {"name": "Ada", "email": f"left@{DOMAIN}"}})
         await harness.invite(event, *(f"{name}@{DOMAIN}" for name in (mailbox, "unknown", "full", "gone")))
@@ -84,7 +86,7 @@ async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mai
             return len((await platform.organizer.get("/v1/notices?status=refused")).json()["items"]) == 4
 
         await until(is_ticket_refused)
-        for name, trouble in {
+        for name, expected_problem in {
             "unknown": "returned",
             "gone": "returned",
             "left": "returned",
@@ -92,7 +94,7 @@ async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mai
         }.items():
             assert (
                 await platform.service.base.deliverability.delivery_problem("acme", f"{name}@{DOMAIN}")
-                == trouble
+                == expected_problem
             )
         assert await harness.status() == {"state": "working", "waiting": 0}
     assert [b"Message-ID: <replaced@" in mail for mail in host.unread(mailbox)] == [True] * 4

@@ -17,35 +17,41 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
     ("record", "expected"),
     [
         (
-            lambda m: m.answered("/v1/events/{event}", "POST", 201, 0.004),
+            lambda m: m.answered("/v1/events/{event}", "POST", status=201, seconds=0.004),
             {
                 "http_requests_total": (1, {**ROUTE, "status": "2xx"}),
                 "http_request_seconds_sum": (0.004, ROUTE),
             },
         ),
         (
-            lambda m: m.appended("register", 0.001),
+            lambda m: m.appended("register", seconds=0.001),
             {
                 "commands_accepted_total": (1, {"kind": "register"}),
                 "log_append_seconds_sum": (0.001, {}),
             },
         ),
-        (lambda m: m.waited("decided", 0.02), {"decision_wait_seconds_count": (1, {"outcome": "decided"})}),
+        (
+            lambda m: m.waited("decided", seconds=0.02),
+            {"decision_wait_seconds_count": (1, {"outcome": "decided"})},
+        ),
         (lambda m: m.turned_away("rate"), {"http_turned_away_total": (1, {"reason": "rate"})}),
         (lambda m: m.gauge("held_requests", 7), {"http_held_requests": (7, {})}),
         (lambda m: m.gauge("stream_clients", 8), {"http_stream_clients": (8, {})}),
         (lambda m: m.gauge("keys_reserved", 9), {"keys_reserved": (9, {})}),
         (
-            lambda m: m.line(2, 10, 1.5),
+            lambda m: m.line(partition=2, undecided=10, oldest_s=1.5),
             {
                 "undecided_estimate": (10, {"partition": "2"}),
                 "oldest_undecided_estimate_seconds": (1.5, {"partition": "2"}),
             },
         ),
         (lambda m: m.append_failed("unknown"), {"log_appends_failed_total": (1, {"why": "unknown"})}),
-        (lambda m: m.commit_failed(0, "raised"), {"commits_failed_total": (1, {"why": "raised"})}),
         (
-            lambda m: m.took_over(0, 0.2),
+            lambda m: m.commit_failed(partition=0, why="raised"),
+            {"commits_failed_total": (1, {"why": "raised"})},
+        ),
+        (
+            lambda m: m.took_over(partition=0, seconds=0.2),
             {"partition_take_overs_total": (1, {}), "partition_take_over_seconds_sum": (0.2, {})},
         ),
         (lambda m: m.time_corrected(), {"log_time_corrections_total": (1, {})}),
@@ -54,21 +60,23 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         (lambda m: m.tick_failed("unknown"), {"ticks_failed_total": (1, {"why": "unknown"})}),
         (lambda m: m.partitions_failed(2), {"partitions_failed": (2, {})}),
         (
-            lambda m: m.oldest_undecided(1, 2.5),
+            lambda m: m.oldest_undecided(partition=1, seconds=2.5),
             {"oldest_undecided_seconds": (2.5, {"partition": "1"})},
         ),
-        (lambda m: m.unpublished(1, 9), {"facts_unpublished": (9, {"partition": "1"})}),
-        (lambda m: m.publish_failed(1), {"publish_failed_total": (1, {})}),
+        (lambda m: m.unpublished(partition=1, facts=9), {"facts_unpublished": (9, {"partition": "1"})}),
+        (lambda m: m.publish_failed(partition=1), {"publish_failed_total": (1, {})}),
         (
-            lambda m: m.called(True, 0.01, 0.02),
+            lambda m: m.called(writing=True, waited_s=0.01, seconds=0.02),
             {
                 "postgres_pool_wait_seconds_sum": (0.01, {}),
                 "postgres_call_seconds_sum": (0.02, {"kind": "write"}),
             },
         ),
-        (lambda m: m.call_failed(True), {"postgres_calls_failed_total": (1, {"why": "unknown"})}),
+        (lambda m: m.call_failed(unknown=True), {"postgres_calls_failed_total": (1, {"why": "unknown"})}),
         (
-            lambda m: m.pool("vault", lambda: PoolFigures(in_use=3, idle=1, waiting=5, failovers=2), 8),
+            lambda m: m.pool(
+                "vault", lambda: PoolFigures(in_use=3, idle=1, waiting=5, failovers=2), maximum=8
+            ),
             {
                 "postgres_connections": (3, {"database": "vault", "state": "in_use"}),
                 "postgres_pool_waiting": (5, {"database": "vault"}),
@@ -88,7 +96,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
             },
         ),
         (
-            lambda m: m.lease(lambda: -0.5, lambda: 3),
+            lambda m: m.lease(margin_s=lambda: -0.5, lost=lambda: 3),
             {"lease_margin_seconds": (-0.5, {}), "leases_lost_total": (3, {})},
         ),
         (
@@ -109,7 +117,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         ),
         (lambda m: m.readiness(lambda: {"started": True}), {"ready": (1, {"check": "started"})}),
         (
-            lambda m: m.bound("things", lambda: 3, lambda: 4),
+            lambda m: m.bound("things", used=lambda: 3, maximum=lambda: 4),
             {"bound_used": (3, {"bound": "things"}), "bound_max": (4, {"bound": "things"})},
         ),
         (lambda m: m.lines(lambda: {"error": 2}), {"log_lines_total": (2, {"level": "error"})}),
@@ -119,7 +127,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         ),
         (lambda m: m.checker_active(True), {"checker_active": (1, {})}),
         (
-            lambda m: m.checked("terms_grow", 3),
+            lambda m: m.checked("terms_grow", violations=3),
             {
                 "invariant_checks_total": (1, {"invariant": "terms_grow"}),
                 "invariant_violations_total": (1, {"invariant": "terms_grow"}),
@@ -128,7 +136,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         (lambda m: m.check_round(0.5), {"invariant_check_seconds_sum": (0.5, {})}),
         (lambda m: m.unplanned({3: 8}), {"facts_unplanned": (8, {"partition": "3"})}),
         (
-            lambda m: m.batch(0, 40, 0.001, 0.002, 0.003),
+            lambda m: m.batch(partition=0, size=40, load_s=0.001, decide_s=0.002, commit_s=0.003),
             {
                 "batch_commands_sum": (40, {}),
                 "batch_load_seconds_sum": (0.001, {}),
@@ -142,28 +150,45 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
             {"decisions_total": (1, {"outcome": "refused"}), "refusals_total": (1, {"reason": "full"})},
         ),
         (
-            lambda m: m.progress(3, 40, 100),
+            lambda m: m.progress(partition=3, next_offset=40, log_end=100),
             {"next_offset": (40, {"partition": "3"}), "undecided_commands": (60, {"partition": "3"})},
         ),
-        (lambda m: m.progress(3, 40, 39), {"undecided_commands": (0, {"partition": "3"})}),
-        (lambda m: (m.owned(0, True), m.owned(1, True), m.owned(1, True)), {"terms_held": (2, {})}),
-        (lambda m: (m.owned(0, True), m.owned(0, False), m.owned(0, False)), {"terms_held": (0, {})}),
-        (lambda m: m.fenced(0), {"fenced_total": (1, {})}),
         (
-            lambda m: m.ticked(4, 0.2),
+            lambda m: m.progress(partition=3, next_offset=40, log_end=39),
+            {"undecided_commands": (0, {"partition": "3"})},
+        ),
+        (
+            lambda m: (
+                m.owned(partition=0, owned=True),
+                m.owned(partition=1, owned=True),
+                m.owned(partition=1, owned=True),
+            ),
+            {"terms_held": (2, {})},
+        ),
+        (
+            lambda m: (
+                m.owned(partition=0, owned=True),
+                m.owned(partition=0, owned=False),
+                m.owned(partition=0, owned=False),
+            ),
+            {"terms_held": (0, {})},
+        ),
+        (lambda m: m.fenced(partition=0), {"fenced_total": (1, {})}),
+        (
+            lambda m: m.ticked(appended=4, seconds=0.2),
             {"due_commands_total": (4, {}), "ticks_total": (1, {}), "tick_seconds_sum": (0.2, {})},
         ),
         (
-            lambda m: m.published(3, 0.002),
+            lambda m: m.published(facts=3, seconds=0.002),
             {"facts_published_total": (3, {}), "publish_seconds_sum": (0.002, {})},
         ),
         (lambda m: m.erased(), {"people_erased_total": (1, {})}),
         (
-            lambda m: m.planned("registration_confirmed", 2),
+            lambda m: m.planned("registration_confirmed", notices=2),
             {"notices_planned_total": (2, {"kind": "registration_confirmed"})},
         ),
         (
-            lambda m: m.attempted("webhook", "accepted", 0.1),
+            lambda m: m.attempted("webhook", "accepted", seconds=0.1),
             {
                 "notice_attempts_total": (1, {"channel": "webhook", "outcome": "accepted"}),
                 "notice_attempt_seconds_sum": (0.1, {}),
@@ -171,11 +196,14 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         ),
         (lambda m: m.delivered(0.2), {"notice_delivery_seconds_sum": (0.2, {})}),
         (
-            lambda m: m.notices({"pending": 5}, 12.5),
+            lambda m: m.notices({"pending": 5}, oldest_pending_s=12.5),
             {"notices": (5, {"status": "pending"}), "notice_oldest_pending_seconds": (12.5, {})},
         ),
         (
-            lambda m: (m.queues({"email": 3, "webhook": 9}, 1, 6), m.queues({"email": 4}, 2, 7)),
+            lambda m: (
+                m.queues({"email": 3, "webhook": 9}, held=1, unknown_attempts=6),
+                m.queues({"email": 4}, held=2, unknown_attempts=7),
+            ),
             {
                 "notices_waiting": (0, {"channel": "webhook"}),
                 "notices_held": (2, {}),

@@ -74,11 +74,11 @@ def sell_then_inject_faults(
     until(lambda: monitoring.query("veltrix_refunds_failed_total"), lambda: "the first scrape")
     with closing(FaultInjectingShop(url, key, stripe)) as shop:
         shop.sell_normally()
-        for scraped in (
+        for query in (
             f'veltrix_provider_webhooks_total{{outcome="junk"}} == {2 * BUYERS}',
             'veltrix_journal_checks_total{outcome="balanced"} > 0',
         ):
-            until(lambda scraped=scraped: monitoring.query(scraped), lambda scraped=scraped: scraped)
+            until(lambda query=query: monitoring.query(query), lambda query=query: query)
         assert [alert.name for alert in MONEY.rules if monitoring.query(alert.expr)] == []
         assert monitoring.query('ALERTS{alertstate="firing"}') == []
         fired_s = seconds_until_alerts(monitoring, shop.provoke_all(lambda: plant_stalled_jobs(config)))

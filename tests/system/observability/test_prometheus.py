@@ -88,15 +88,17 @@ async def test_a_scrape_during_shutdown_is_whole_or_refused(tmp_path: Path):
     event = await platform.open_event(await platform.key())
     numbers = count()
     load = [asyncio.create_task(register_in_loop(platform, event, numbers)) for _ in range(4)]
-    answered, ended = threading.Event(), threading.Event()
+    first_page_received, server_stopped = threading.Event(), threading.Event()
     pages: list[bytes] = []
-    refused: list[str] = []
+    refusals: list[str] = []
     scraping = asyncio.create_task(
-        asyncio.to_thread(scrape, urlsplit(platform.url).netloc, answered, ended, pages, refused)
+        asyncio.to_thread(
+            scrape, urlsplit(platform.url).netloc, first_page_received, server_stopped, pages, refusals
+        )
     )
-    await asyncio.to_thread(answered.wait, 30)
+    await asyncio.to_thread(first_page_received.wait, 30)
     assert await platform.stop() == 0
-    ended.set()
+    server_stopped.set()
     await scraping
     for task in load:
         task.cancel()
@@ -104,26 +106,30 @@ async def test_a_scrape_during_shutdown_is_whole_or_refused(tmp_path: Path):
     for page in pages:
         names = {family.name for family in text_string_to_metric_families(page.decode())}
         assert {"veltrix_http_requests", "veltrix_build_info"} <= names
-    assert refused
+    assert refusals
 
 
 def scrape(
-    address: str, answered: threading.Event, ended: threading.Event, pages: list[bytes], refused: list[str]
+    address: str,
+    first_page_received: threading.Event,
+    server_stopped: threading.Event,
+    pages: list[bytes],
+    refusals: list[str],
 ) -> None:
-    """Scrape on new connections until `ended` is set and a request has been refused."""
-    while not (ended.is_set() and refused):
+    """Scrape on new connections until `server_stopped` is set and a request has been refused."""
+    while not (server_stopped.is_set() and refusals):
         connection = http.client.HTTPConnection(address, timeout=10)
         try:
             connection.request("GET", "/metrics")
             response = connection.getresponse()
-            page = response.read()  # raises IncompleteRead for a part
+            page = response.read()  # raises IncompleteRead if the body is truncated
             assert response.status == 200
             pages.append(page)
-            answered.set()
+            first_page_received.set()
         except OSError as error:
-            refused.append(str(error))
+            refusals.append(str(error))
         except http.client.BadStatusLine as error:  # closed before a byte was sent
-            refused.append(str(error))
+            refusals.append(str(error))
         finally:
             connection.close()
 

@@ -31,7 +31,7 @@ def decompression_bomb(side: int) -> bytes:
 
 
 async def test_uploads_become_small_pngs_without_metadata_at_content_based_urls():
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         urls = set()
         for image_format, mode in (("PNG", "RGBA"), ("JPEG", "RGB"), ("WEBP", "RGB")):
             response = await platform.organizer.post(
@@ -52,7 +52,7 @@ async def test_uploads_become_small_pngs_without_metadata_at_content_based_urls(
 async def test_oversized_vector_and_truncated_images_are_refused():
     huge = decompression_bomb(40_000)
     assert len(huge) < 250_000
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         for content, fault in (
             (huge, "has more than 210 megapixels"),
             (b"<svg xmlns='http://www.w3.org/2000/svg'/>", "is a drawing or a document, such as SVG or PDF"),
@@ -69,7 +69,7 @@ async def test_oversized_vector_and_truncated_images_are_refused():
 async def test_50_megapixel_photo_is_accepted_and_225_megapixels_are_refused_with_advice():
     photo = BytesIO()
     Image.new("L", (8160, 6144), 90).save(photo, "JPEG")
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         path, headers = "/v1/images?use=picture", {"content-type": "application/octet-stream"}
         accepted = await platform.organizer.post(
             path, content=photo.getvalue() + bytes(15_000_000), headers=headers
@@ -93,7 +93,7 @@ async def test_the_largest_images_fit_into_the_limits(image_format, size, option
     """The images have 200 and 64 megapixels, and are processed with the real memory and time limits."""
     photo = BytesIO()
     Image.new("RGB", size, "teal").save(photo, image_format, **options)
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         headers = {"content-type": f"image/{image_format.lower()}"}
         response = await platform.organizer.post(
             "/v1/images?use=picture", content=photo.getvalue(), headers=headers

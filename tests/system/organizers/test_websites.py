@@ -8,23 +8,23 @@ from tests.support.platform import running_platform
 from tests.support.serving import served
 
 WAIT_FOR_FRAME_HEIGHT = """new Promise((resolve) => {
-  const look = () => {
+  const poll = () => {
     const height = document.querySelector("iframe")?.style.height ?? "";
     if (height.endsWith("px")) resolve(parseInt(height));
-    else requestAnimationFrame(look);
+    else requestAnimationFrame(poll);
   };
-  look();
+  poll();
 })"""
 """JavaScript that returns the iframe's height once the embedded page has reported it."""
 
 
 WAIT_FOR_ORDER_LINK = """new Promise((resolve) => {
-  const look = () => {
+  const poll = () => {
     const link = document.querySelector("#arrived:not([hidden]) a");
     if (link) resolve(link.href);
-    else requestAnimationFrame(look);
+    else requestAnimationFrame(poll);
   };
-  look();
+  poll();
 })"""
 """JavaScript that returns the link that replaces the form after an order."""
 

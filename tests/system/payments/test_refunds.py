@@ -32,7 +32,8 @@ async def test_amounts_do_not_wrap_on_a_narrow_phone(tmp_path):
 
 async def test_return_dialog_shows_the_refund_for_the_selected_tickets(tmp_path):
     dialog_text = "document.querySelector('dialog').innerText"
-    is_above = """[...document.querySelectorAll("dialog .outcome")].filter((outcome) => outcome.offsetParent)
+    refund_is_above_choices = """[...document.querySelectorAll("dialog .outcome")]
+      .filter((outcome) => outcome.offsetParent)
       .map((outcome) => outcome.offsetTop < document.querySelector("dialog .choice").offsetTop)"""
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event), served(platform) as url:
         _, link, _ = await buy_online(platform, provider, event, "Ada", 2)
@@ -46,16 +47,11 @@ async def test_return_dialog_shows_the_refund_for_the_selected_tickets(tmp_path)
             assert "You get €25 back" in await tab.run(dialog_text)
             await tab.run("[...document.querySelectorAll('dialog [type=radio]')].at(-1).click()")
             text = await tab.run(dialog_text)
-            assert ("You get €12.50 back" in text, "2 tickets" in text) == (True, False)
-            assert (
-                await tab.run(is_above),
-                await tab.violations(),
-                await tab.off_screen(),
-            ) == (
-                [True],
-                [],
-                [],
-            )
+            assert "You get €12.50 back" in text
+            assert "2 tickets" not in text
+            assert await tab.run(refund_is_above_choices) == [True]
+            assert await tab.violations() == []
+            assert await tab.off_screen() == []
             await tab.follow("Give back 1 ticket")
             assert "Ticket 2 was cancelled." in await tab.run("document.body.innerText")
             assert await tab.run("document.querySelectorAll('.qr').length") == 1

@@ -27,14 +27,17 @@ class StrictProcesses(Processes):
 )
 async def test_a_large_archive_is_refused_before_it_is_parsed(monkeypatch, files, rows, advice):
     """The refusal must need at most 400 MiB and four seconds of CPU."""
-    monkeypatch.setattr(statement_import, "_LIMITS", Limits(400 * 2**20, 2**20, cpu_s=4, total_s=60.0))
+    monkeypatch.setattr(
+        statement_import, "_LIMITS", Limits(memory_bytes=400 * 2**20, file_bytes=2**20, cpu_s=4, total_s=60.0)
+    )
     statement = "Date,Amount,Purpose\n" + "".join(f"2031-01-02,25.00,Gift {row}\n" for row in range(rows))
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as writer:
         for number in range(files):
             writer.writestr(f"{number}.csv", statement)
-    async with running_platform(isolation=StrictProcesses(1)) as platform:
+    async with running_platform(isolation=StrictProcesses(max_concurrent=1)) as platform:
         response = await platform.organizer.post(
             "/v1/bank-statements", content=archive.getvalue(), headers={"content-type": "application/zip"}
         )
-    assert (response.status_code, advice in response.text) == (422, True), response.text
+    assert response.status_code == 422, response.text
+    assert advice in response.text, response.text

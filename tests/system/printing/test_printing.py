@@ -26,7 +26,7 @@ NAMES = (
 
 async def test_badges_have_names_and_codes_where_the_labels_are():
     """Skipped labels stay blank, every code can be scanned, and names are never interpreted as markup."""
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(NAMES):
             contact = {"name": name, "email": f"{number}@example.org"}
@@ -55,7 +55,7 @@ async def test_badges_have_names_and_codes_where_the_labels_are():
 
 
 async def test_preview_has_one_badge_per_person_despite_several_tickets():
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         body = {"kind": "badges", "design": {"badges": {"codes": True}}}
         for name, badges in (("Ada", 1), ("Bo", 2)):
@@ -66,7 +66,7 @@ async def test_preview_has_one_badge_per_person_despite_several_tickets():
 
 async def test_badges_leave_out_emoji():
     """Without a font they would be boxes. A name may consist of nothing else."""
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(("Ana 🌈Ruiz ⭐", "🚀")):
             await platform.register(
@@ -79,7 +79,7 @@ async def test_badges_leave_out_emoji():
 
 async def test_reused_worker_prints_nothing_of_the_previous_document():
     """Both tickets use the same template in the same process."""
-    async with running_platform(isolation=Processes(1)) as platform:
+    async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event, names = await platform.open_event(), ["Ada", "Grace"]
         for name in names:
             link = (await platform.register(event, person(name))).json()["link"]

@@ -40,18 +40,50 @@ sys.exit(next(filter(None, map(first_difference, read_recording(pathlib.Path(sys
 """
 BREAKS_OF_0_8_0 = [
     ExpectedChange(
-        "the sixth order without a key", r"one address: POST .*/registrations #8", "status", 201, 409
+        "the sixth order without a key",
+        path=r"one address: POST .*/registrations #8",
+        field="status",
+        before=201,
+        today=409,
     ),
-    ExpectedChange("a restore", r"commands: veltrix restore --from backup .*", "exit_code", 0, 1),
-    ExpectedChange("an old invoice", r"corrected invoice: POST .*", r".*\.total_minor", 8000, 4000),
     ExpectedChange(
-        "the column Paid", r"member list: GET .*/registrations #1", r".*\.status", "held", "confirmed"
+        "a restore", path=r"commands: veltrix restore --from backup .*", field="exit_code", before=0, today=1
     ),
-    ExpectedChange("the column Status", r"member list: POST .*", r"mails\[\]", "bob@example.org", None),
-    ExpectedChange("undecided money", r"refunds by bank: POST .*/refund-files #1", "status", today=409),
-    ExpectedChange("a manual refund", r"refunds by bank: POST .*/reg_1/payments #1", "status", 200, 409),
-    ExpectedChange("unpaid tickets", r"cancelled event: GET .*", r".*\.total_minor", 4000, 0),
-    ExpectedChange("the first start", r"cancelled event: start #2", r"webhooks\[\]", None),
+    ExpectedChange(
+        "an old invoice",
+        path=r"corrected invoice: POST .*",
+        field=r".*\.total_minor",
+        before=8000,
+        today=4000,
+    ),
+    ExpectedChange(
+        "the column Paid",
+        path=r"member list: GET .*/registrations #1",
+        field=r".*\.status",
+        before="held",
+        today="confirmed",
+    ),
+    ExpectedChange(
+        "the column Status",
+        path=r"member list: POST .*",
+        field=r"mails\[\]",
+        before="bob@example.org",
+        today=None,
+    ),
+    ExpectedChange(
+        "undecided money", path=r"refunds by bank: POST .*/refund-files #1", field="status", today=409
+    ),
+    ExpectedChange(
+        "a manual refund",
+        path=r"refunds by bank: POST .*/reg_1/payments #1",
+        field="status",
+        before=200,
+        today=409,
+    ),
+    ExpectedChange(
+        "unpaid tickets", path=r"cancelled event: GET .*", field=r".*\.total_minor", before=4000, today=0
+    ),
+    ExpectedChange("the first start", path=r"cancelled event: start #2", field=r"webhooks\[\]", before=None),
 ]
 """Behaviour changes that 0.8.0 released unnoticed. They prove that the comparison finds real regressions."""
 

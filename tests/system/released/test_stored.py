@@ -112,11 +112,13 @@ async def assert_same_responses(
     release: Release, deployment: str, connect: ClientFactory, organizer: Headers
 ) -> None:
     """Repeat the recorded requests, and allow only the differences listed in CORRECTED."""
-    before = release.answers(deployment)
+    recorded = release.answers(deployment)
     users = {ORGANIZER: organizer} | release.users(deployment)
-    pages = {request: response for request, response in before.items() if not request.path.startswith("/v1/")}
-    questions = [Question(*request, pages.get(request, [])) for request in before]
-    differences = unexplained(before, await fetch_responses(connect, users, questions))
+    pages = {
+        request: response for request, response in recorded.items() if not request.path.startswith("/v1/")
+    }
+    requests = [Question(*request, pages.get(request, [])) for request in recorded]
+    differences = unexplained(recorded, await fetch_responses(connect, users, requests))
     assert not differences, f"if these are corrections, add them to CORRECTED in stored.py:\n{differences}"
 
 
@@ -127,15 +129,15 @@ async def test_released_data_directory_reads_the_same_and_accepts_registrations(
         clock.stop(release.time_ms("embedded"))
         config = config_of(tmp_path, embedded_settings)
         release.unpack_embedded(config.data.directory)
-        commands = await run_audit(config)
+        command_count = await run_audit(config)
         organizer = release.users("embedded").get(ORGANIZER)
         organizer = organizer or bearer(await new_key(config, ORGANIZER, FULL_SCOPES))
         async with served(config, decides=False) as connect:
             await assert_same_responses(release, "embedded", connect, organizer)
-        clock.set(clock.now_ms())
+        clock.set(clock.now_ms())  # resume the stopped clock
         async with served(config) as connect:
             await assert_can_register(connect(**organizer))
-        assert await run_audit(config) > commands
+        assert await run_audit(config) > command_count
 
 
 @pytest.mark.slow
@@ -182,9 +184,11 @@ async def restore(cluster: Cluster, release: Release) -> None:
         await copy.append(partition, records)
     await copy.end()
     topics = await inspect_topics(kafka_settings(cluster.config, "tests"))
-    # The log and etcd are new: the ledger is told the log's name, and that nobody owns a partition.
-    rebound = f"UPDATE ledger.partitions SET topic_id = '{topics.commands.topic_id}', epoch = 0, revision = 0"
-    await execute(server, databases["platform"], rebound)
+    # Kafka and etcd are new, so store the new topic's id and reset each partition's ownership term.
+    rebind_statement = (
+        f"UPDATE ledger.partitions SET topic_id = '{topics.commands.topic_id}', epoch = 0, revision = 0"
+    )
+    await execute(server, databases["platform"], rebind_statement)
     master_key = cluster.config.secrets.master_key_file
     master_key.parent.mkdir(exist_ok=True)
     master_key.write_bytes((release.folder / "cluster-master.key").read_bytes())
@@ -216,15 +220,15 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
     async with moved_clock() as clock:
         clock.stop(release.time_ms("cluster"))
         config = cluster.config
-        commands = await run_audit(config)
+        command_count = await run_audit(config)
         organizer = release.users("cluster").get(ORGANIZER)
         organizer = organizer or bearer(await cluster.key(ORGANIZER, *FULL_SCOPES))
         async with run_in_cluster(config, Kind.REGISTRATION) as connect:
             await assert_same_responses(release, "cluster", connect, organizer)
-            clock.set(clock.now_ms())
+            clock.set(clock.now_ms())  # resume the stopped clock
             async with run_in_cluster(config, Kind.PROCESSING):
                 await assert_can_register(connect(**organizer))
-        assert await run_audit(config) > commands
+        assert await run_audit(config) > command_count
 
 
 @pytest.fixture(params=INCIDENTS, ids=lambda incident: incident.folder.parent.name)
@@ -260,7 +264,7 @@ async def test_a_data_directory_opens_during_an_incident(incident, tmp_path: Pat
         await run_audit(config)
         async with served(config, decides=False) as connect:
             await assert_same_responses(recording, "embedded", connect, {})
-        clock.set(clock.now_ms())
+        clock.set(clock.now_ms())  # resume the stopped clock
         async with served(config):
             await wait_for_queued_mails(mail_server, clock)
 
@@ -279,7 +283,7 @@ async def test_a_cluster_opens_during_an_incident(
             await run_audit(cluster.config)
             async with run_in_cluster(cluster.config, Kind.REGISTRATION) as connect:
                 await assert_same_responses(recording, "cluster", connect, {})
-            clock.set(clock.now_ms())
+            clock.set(clock.now_ms())  # resume the stopped clock
             # By PostgreSQL's own clock, the recorded mails would have expired.
             with patch.object(PostgresNotices, "now_ms", AsyncMock(side_effect=clock.now_ms)):
                 async with run_in_cluster(cluster.config, Kind.NOTIFICATION):
@@ -312,8 +316,8 @@ def test_a_correction_explains_only_what_it_names():
     """A correction matches by path, field, old value and new value, each of which is optional."""
     difference = Difference("/v1/events/evt_1", "seats[].paid", "reg_1", 5, 7)
     assert ExpectedChange("all").explains(difference)
-    assert ExpectedChange("some", r"/v1/events/\w+", r".*\.paid", 5, lambda paid: paid > 5).explains(
-        difference
-    )
+    assert ExpectedChange(
+        "some", path=r"/v1/events/\w+", field=r".*\.paid", before=5, today=lambda paid: paid > 5
+    ).explains(difference)
     for other in ({"path": "/v1/events"}, {"field": "paid"}, {"before": 6}, {"today": lambda paid: paid > 7}):
         assert not ExpectedChange("another", **other).explains(difference)

@@ -64,11 +64,11 @@ async def sample_paths(platform: Platform) -> list[str]:
     order, path = await conference(
         platform, {"category": "conf", "addons": ["rust", "eat"]}, BOB, **FULL_EVENT
     )
-    event, seats = order["registration"]["event"], order["registration"]["seats"]
-    offered = await platform.public.post(
-        f"/v1{path.replace('/r/', '/registrations/')}/offers", json={"seat": seats[0]["number"]}
+    event, tickets = order["registration"]["event"], order["registration"]["seats"]
+    offer_response = await platform.public.post(
+        f"/v1{path.replace('/r/', '/registrations/')}/offers", json={"seat": tickets[0]["number"]}
     )
-    ticket_link = platform.signer.ticket_link(order["registration"]["id"], seats[1]["number"], 1)
+    ticket_link = platform.signer.ticket_link(order["registration"]["id"], tickets[1]["number"], holder=1)
     sold_out_event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
     free_event = await platform.open_event(categories=[{"key": "free"}])
     confirmed_link, waitlisted_link = [
@@ -95,8 +95,8 @@ async def sample_paths(platform: Platform) -> list[str]:
         f"{path}/details",
         f"{path}/offer",
         f"{path}/cancel",
-        f"/o/{offered.json()['offer']}",
-        f"/o/{offered.json()['offer'][:-1]}",
+        f"/o/{offer_response.json()['offer']}",
+        f"/o/{offer_response.json()['offer'][:-1]}",
         f"/tickets/{event}?done=sent",
         "/docs?q=refund",
         "/docs/organizers/payments.md",
@@ -127,7 +127,7 @@ async def test_checkout_keeps_input_across_reloads_language_changes_and_going_ba
     typed = {"name": "Ada", "s0.category": "std", "s1.category": "vip", "s1.q.diet": "vegan"}
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(pools=pools, form={"version": 1, "questions": [diet]})
-        simple = await platform.open_event(pools=pools, payment={"at_door": True})
+        simple_event = await platform.open_event(pools=pools, payment={"at_door": True})
         with browser(tmp_path) as tab:
 
             async def add_ticket(ticket: str) -> None:
@@ -155,7 +155,7 @@ async def test_checkout_keeps_input_across_reloads_language_changes_and_going_ba
             await tab.click("English")
             await tab.follow("Deutsch")
             assert (await tab.run(FORM_DATA)).items() >= (typed | {"s2.category": "vip"}).items()
-            await tab.open(f"{url}/e/{simple}?n.std=2")
+            await tab.open(f"{url}/e/{simple_event}?n.std=2")
             await tab.click("English")
             await tab.follow("Deutsch")
             await tab.follow("Weiter")
@@ -172,9 +172,9 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
         event = await platform.open_event(**TIMES, **PRICED | chosen_price)
         series = await create_weekly_series(platform, event=event)
         registered = (await platform.register(await platform.open_event(passing_on=True))).json()
-        seat = {"seat": registered["registration"]["seats"][0]["number"]}
+        offer_body = {"seat": registered["registration"]["seats"][0]["number"]}
         offer = (
-            await platform.public.post(f"/v1/registrations/{registered['link']}/offers", json=seat)
+            await platform.public.post(f"/v1/registrations/{registered['link']}/offers", json=offer_body)
         ).json()["offer"]
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=False, language="en")
@@ -240,13 +240,13 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
         body["contact"] = {"name": long_name, "email": email}
         response = await platform.register(event_id, body)
         assert response.status_code == 201, response.text
-        link, seat = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
+        link, ticket_number = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
         body |= {"payment": "at_door", "contact": {"name": long_name, "email": f"c{email[1:]}"}}
         confirmed_order = (await platform.register(event_id, body)).json()
-        payer = platform.signer.payer(confirmed_order["registration"]["id"], 1)
-        offer = (await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat})).json()[
-            "offer"
-        ]
+        payer_token = platform.signer.payer(confirmed_order["registration"]["id"], holder=1)
+        offer = (
+            await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": ticket_number})
+        ).json()["offer"]
         async with served(platform) as url:
             with browser(tmp_path) as tab:
                 await tab.emulate(width=320, dark=False)
@@ -264,7 +264,7 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
                     "/tickets",
                     f"/r/{confirmed_order['link']}",
                     f"/r/{confirmed_order['link']}/tickets",
-                    f"/pay/{payer}",
+                    f"/pay/{payer_token}",
                 ):
                     await tab.open(url + path)
                     assert await tab.off_screen() == [], path
@@ -314,7 +314,7 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
         assert resubmitted.status_code == 303, resubmitted.text
         assert resubmitted.headers["location"].startswith(path)
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [seat["category"] for seat in row["seats"]] == ["conf", "conf", "eat", "go"]
+        assert [ticket["category"] for ticket in row["seats"]] == ["conf", "conf", "eat", "go"]
         assert row["seats"][0]["answers"] == {"diet": ["b"]}
         assert row["seats"][1]["attendee"] == {"name": "Bob", "email": "bob@example.org"}
         assert (row["payment"]["method"], row["payment"]["total_minor"]) == ("at_door", 17500)
@@ -322,14 +322,14 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
 
 async def test_group_order_is_repriced_when_the_early_bird_ticket_sells_out(tmp_path):
     """Three tickets cost €15 + 2 * €20, and €60 once Eve has taken the only early-bird ticket."""
-    steps = [
+    price_tiers = [
         {"key": "early", "pools": ["room", "early"], "price": {"amount_minor": 1500}},
         {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
     ]
     pools = [{"key": "room", "capacity": 9}, {"key": "early", "capacity": 1}]
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(
-            pools=pools, categories=steps, payment={"at_door": True}, waitlist={"size": 5}
+            pools=pools, categories=price_tiers, payment={"at_door": True}, waitlist={"size": 5}
         )
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/e/{event}?lang=en")
@@ -402,7 +402,7 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             "document.querySelector('[data-reprices]').dispatchEvent(new Event('input', {bubbles: true}))"
         )
 
-    reserved = "document.body?.innerText.includes('You have reserved 1 ticket')"
+    shows_reservation = "document.body?.innerText.includes('You have reserved 1 ticket')"
     async with served_app(app) as url, running_platform(fast_settings(base_url=url)) as platform:
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(
@@ -424,11 +424,12 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             await type_price("20")
             await eventually(lambda: tab.run("!document.querySelector('[aria-invalid]')"))
             await tab.follow("Buy now")
-            await tab.back(reserved)
+            await tab.back(shows_reservation)
             assert await tab.run("document.getElementById('order').textContent") == "Buy now"
-            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            assert await tab.violations() == []
+            assert await tab.off_screen() == []
             await tab.open(f"{url}/e/{event}?lang=en")
-            await eventually(lambda: tab.run(reserved))
+            await eventually(lambda: tab.run(shows_reservation))
             assert "waitlist" not in await tab.run("document.body.innerText")
             await tab.follow("Change order")
             assert "code=half" in await tab.run("location.search")
@@ -436,14 +437,14 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
             await eventually(lambda: tab.run("document.getElementById('total').textContent === '€10.00'"))
             await tab.fill({"E-mail": "ada@example.com"})
             await tab.follow("Buy now")
-            # A submitted form gets there by way of a page, whose redirect would interrupt the next one.
+            # Wait for the redirect to the payment page, which would otherwise interrupt the next navigation.
             await eventually(lambda: tab.run("location.pathname.startsWith('/practice-payments/')"))
             await tab.open(f"{url}/e/{event}?lang=en")
-            await eventually(lambda: tab.run(reserved))
+            await eventually(lambda: tab.run(shows_reservation))
             await tab.run("sessionStorage.clear()")  # as in a new tab
             await tab.open(f"{url}/e/{event}?step=details&lang=en")
             await tab.until("performance.getEntries().some(({name}) => name.includes('/reserved/'))")
-            assert not await tab.run(reserved)
+            assert not await tab.run(shows_reservation)
         orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sorted(order["status"] for order in orders) == ["cancelled", "held"]
 

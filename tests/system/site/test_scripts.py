@@ -12,27 +12,27 @@ from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
 from tests.support.platform import fast_settings, person, running_platform
 
-FAST_TIMERS = b"const setTimeout = (run, ms, ...more) => window.setTimeout(run, ms / 50, ...more);\n"
+FAST_TIMERS = b"const setTimeout = (run, ms, ...args) => window.setTimeout(run, ms / 50, ...args);\n"
 SUBMIT_FORM = b"""
 form.elements.namedItem("name").value = "Ada";
 form.elements.namedItem("email").value = "ada@example.org";
 form.requestSubmit();
 """
 GO_BACK_AND_RESUBMIT = b"""
-const sent = document.getElementById("form");
+const orderForm = document.getElementById("form");
 const orderAgain = () => {
-  sent.elements.namedItem("name").value = "Ada";
-  sent.elements.namedItem("email").value = "ada@example.org";
-  sent.requestSubmit();
+  orderForm.elements.namedItem("name").value = "Ada";
+  orderForm.elements.namedItem("email").value = "ada@example.org";
+  orderForm.requestSubmit();
 };
-if (sent) window.addEventListener("pageshow", orderAgain);
+if (orderForm) window.addEventListener("pageshow", orderAgain);
 else window.addEventListener("load", () => setTimeout(() => history.back()));
 """
 REPORT_SEATS_LEFT = b"""
-const tell = () => fetch("/told?" + encodeURI(document.querySelector(".left").textContent));
-new MutationObserver(tell).observe(document.body, { childList: true, subtree: true });
+const report = () => fetch("/report?" + encodeURI(document.querySelector(".left").textContent));
+new MutationObserver(report).observe(document.body, { childList: true, subtree: true });
 """
-"""JavaScript that reports the displayed number of free seats to the test, by requesting `/told`."""
+"""JavaScript that reports the displayed number of free seats to the test, by requesting `/report`."""
 
 
 class FlakyProxy:
@@ -51,7 +51,7 @@ class FlakyProxy:
     async def __call__(self, scope, receive, send):
         path = scope["path"]
         request_line = f"{scope['method']} {path}"
-        if path == "/told":
+        if path == "/report":
             request_line += f" {scope['query_string'].decode()}"
         self.request_counts[request_line] += 1
         async with self._request_arrived:
@@ -66,8 +66,10 @@ class FlakyProxy:
             and path.endswith(".js")
             and not any(name in path for name in ("address", "kit"))
         ):
-            plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
-            await self.platform.service.app(scope | {"headers": plain}, receive, self._with_script(send))
+            request_headers = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
+            await self.platform.service.app(
+                scope | {"headers": request_headers}, receive, self._with_script(send)
+            )
         else:
             await self.platform.service.app(scope, receive, send)
 
@@ -96,11 +98,11 @@ class FlakyProxy:
 
 
 @asynccontextmanager
-async def open_in_browser(site, path, directory):
-    """Serve the site, and keep `path` open in Chromium while the block runs."""
+async def open_in_browser(proxy, path, directory):
+    """Serve the proxy, and keep `path` open in Chromium while the block runs."""
     port = free_port()
     config = uvicorn.Config(
-        site,
+        proxy,
         port=port,
         log_config=None,
         access_log=False,
@@ -130,15 +132,15 @@ async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_
         event = await platform.open_event()
         await platform.stop_processing()
         platform.service.reconfigure(fast_settings(held_requests_max=0))  # respond with "queued" at once
-        site = FlakyProxy(platform, refusals=1_000, script=SUBMIT_FORM)
-        async with open_in_browser(site, f"/e/{event}?lang=en&step=details", tmp_path):
-            await site.wait_for_request("GET /v1/decisions/", "/stream")
-            await site.wait_for_request(
+        proxy = FlakyProxy(platform, refusals=1_000, script=SUBMIT_FORM)
+        async with open_in_browser(proxy, f"/e/{event}?lang=en&step=details", tmp_path):
+            await proxy.wait_for_request("GET /v1/decisions/", "/stream")
+            await proxy.wait_for_request(
                 "GET /v1/decisions/", times=5
             )  # refused once, and told to wait after that
             await platform.start_processing()
-            await site.wait_for_request("GET /r/")
-        assert site.request_counts[f"POST /line/{event}"] == 1
+            await proxy.wait_for_request("GET /r/")
+        assert proxy.request_counts[f"POST /line/{event}"] == 1
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert len(rows) == 1
 
@@ -146,13 +148,13 @@ async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_
 async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
     async with running_platform() as platform:
         event = await platform.open_event()
-        site = FlakyProxy(platform, refusals=0, script=GO_BACK_AND_RESUBMIT)
-        async with open_in_browser(site, f"/e/{event}?lang=en&step=details&js=1", tmp_path):
-            await site.wait_for_request(f"POST /line/{event}")
-            await site.wait_for_request(
+        proxy = FlakyProxy(platform, refusals=0, script=GO_BACK_AND_RESUBMIT)
+        async with open_in_browser(proxy, f"/e/{event}?lang=en&step=details&js=1", tmp_path):
+            await proxy.wait_for_request(f"POST /line/{event}")
+            await proxy.wait_for_request(
                 f"POST /e/{event}", times=2
             )  # the browser knows that it registered here
-            await site.wait_for_request("GET /r/", times=3)
+            await proxy.wait_for_request("GET /r/", times=3)
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert len(rows) == 1
 
@@ -161,19 +163,19 @@ async def test_seats_left_update_after_a_failed_poll(tmp_path):
     """The sample event has three seats, so one order leaves two."""
     async with running_platform() as platform:
         event = await platform.open_event()
-        site = FlakyProxy(platform, refusals=1, script=REPORT_SEATS_LEFT)
-        async with open_in_browser(site, f"/e/{event}?lang=en", tmp_path):
-            await site.wait_for_request(f"GET /seats/{event}")
+        proxy = FlakyProxy(platform, refusals=1, script=REPORT_SEATS_LEFT)
+        async with open_in_browser(proxy, f"/e/{event}?lang=en", tmp_path):
+            await proxy.wait_for_request(f"GET /seats/{event}")
             await platform.register(event)
-            await site.wait_for_request("GET /told 2%20left")
+            await proxy.wait_for_request("GET /report 2%20left")
 
 
 async def test_waitlist_page_reloads_on_a_change_after_its_stream_was_refused_once(tmp_path):
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
         _, order = [(await platform.register(event, person(name))).json() for name in ("Eve", "Ada")]
-        site = FlakyProxy(platform, refusals=1)
-        async with open_in_browser(site, f"/r/{order['link']}?lang=en", tmp_path):
-            await site.wait_for_request("GET /v1/registrations/", "/stream")
+        proxy = FlakyProxy(platform, refusals=1)
+        async with open_in_browser(proxy, f"/r/{order['link']}?lang=en", tmp_path):
+            await proxy.wait_for_request("GET /v1/registrations/", "/stream")
             await platform.public.post(f"/v1/registrations/{order['link']}/cancel")
-            await site.wait_for_request("GET /r/", times=2)
+            await proxy.wait_for_request("GET /r/", times=2)

@@ -123,7 +123,7 @@ async def test_a_ticket_is_bought_in_a_long_right_to_left_language(tmp_path):
                     await assert_fully_translated(tab)
             [ticket] = pages_of(await api.get(f"{path}/tickets.pdf?lang=ar"))
             assert ticket.get_textpage().get_charbox(0)[0] > ticket.get_width() / 2
-        for mail in await mails_to(platform, "guest@example.org", 2):
+        for mail in await mails_to(platform, "guest@example.org", count=2):
             assert english_in(f"{mail['subject']} {mail.get_body(('plain',)).get_content()}") == []
             assert 'dir="rtl"' in mail.get_body(("html",)).get_content()
 

@@ -42,7 +42,7 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
         apple = await platform.public.get(f"{path}/apple-wallet/1")
         google = await platform.public.get(f"{path}/google-wallet/1")
         assert (await platform.public.get(f"{path}/apple-wallet/2")).status_code == 404
-    ticket = registered["registration"]["seats"][0]["ticket"]
+    ticket_code = registered["registration"]["seats"][0]["ticket"]
 
     assert apple.headers["content-type"] == "application/vnd.apple.pkpass"
     with zipfile.ZipFile(io.BytesIO(apple.content)) as archive:
@@ -51,15 +51,25 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
     assert {"pass.json", "icon.png", "icon@2x.png"} <= set(manifest)
     for name, digest in manifest.items():
         assert hashlib.sha1((tmp_path / name).read_bytes()).hexdigest() == digest
-    signed = ("-in", tmp_path / "signature", "-content", tmp_path / "manifest.json")
-    trusted = ("-CAfile", files / "authority.pem", "-purpose", "any")
-    openssl("cms", "-verify", "-binary", "-inform", "DER", *signed, *trusted, "-out", tmp_path / "out")
+    signature_options = ("-in", tmp_path / "signature", "-content", tmp_path / "manifest.json")
+    trust_options = ("-CAfile", files / "authority.pem", "-purpose", "any")
+    openssl(
+        "cms",
+        "-verify",
+        "-binary",
+        "-inform",
+        "DER",
+        *signature_options,
+        *trust_options,
+        "-out",
+        tmp_path / "out",
+    )
     apple_pass = json.loads((tmp_path / "pass.json").read_bytes())
     assert (apple_pass["passTypeIdentifier"], apple_pass["teamIdentifier"]) == (
         "pass.org.example",
         "TEAM123456",
     )
-    assert apple_pass["barcodes"][0]["message"].endswith(ticket)
+    assert apple_pass["barcodes"][0]["message"].endswith(ticket_code)
     assert "Empore Süd · Row A, seat 1" in str(apple_pass["eventTicket"])
 
     location = google.headers["location"]
@@ -73,4 +83,4 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
     (google_pass,) = claims["payload"]["eventTicketObjects"]
     assert "Empore Süd · Row A, seat 1" in str(google_pass)
     assert google_pass["ticketHolderName"] == "Ada"
-    assert google_pass["barcode"]["alternateText"] == ticket
+    assert google_pass["barcode"]["alternateText"] == ticket_code

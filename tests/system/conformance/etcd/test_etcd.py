@@ -140,12 +140,12 @@ async def test_grants_are_kept_but_uncertain_while_etcd_is_paused_past_the_lease
 ):
     async with running_owner(settings, PARTITIONS) as member:
         await member.wait_for_grants(4)
-        before = dict(member.grants)
+        original_grants = dict(member.grants)
         etcd_nodes.signal(signal.SIGSTOP)
         try:
             await asyncio.sleep(5.0)
-            assert member.grants == before
-            assert not any(grant.lost.is_set() for grant in before.values())
+            assert member.grants == original_grants
+            assert not any(grant.lost.is_set() for grant in original_grants.values())
             assert not member.is_lease_certain()
         finally:
             etcd_nodes.signal(signal.SIGCONT)
@@ -153,24 +153,24 @@ async def test_grants_are_kept_but_uncertain_while_etcd_is_paused_past_the_lease
         await member.wait_for_grants(4)
         assert member.is_lease_certain()
         for resource, grant in member.grants.items():
-            assert grant is before[resource] or grant.term > before[resource].term
-        assert new_grant.term > max(grant.term for grant in before.values())
+            assert grant is original_grants[resource] or grant.term > original_grants[resource].term
+        assert new_grant.term > max(grant.term for grant in original_grants.values())
 
 
 async def test_grants_survive_a_restart_of_all_etcd_members(etcd_nodes: EtcdCluster, settings: EtcdSettings):
     async with running_owner(settings, PARTITIONS) as member:
         await member.wait_for_grants(4)
-        before = dict(member.grants)
+        original_grants = dict(member.grants)
         etcd_nodes.kill()
         await asyncio.sleep(3.0)
-        assert member.grants == before
-        assert not any(grant.lost.is_set() for grant in before.values())
+        assert member.grants == original_grants
+        assert not any(grant.lost.is_set() for grant in original_grants.values())
         etcd_nodes.start()
         etcd_nodes.wait()
         new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), TIMEOUT_S)
         await member.wait_for_grants(4)
-        assert all(grant.term >= before[name].term for name, grant in member.grants.items())
-        assert new_grant.term > max(grant.term for grant in before.values())
+        assert all(grant.term >= original_grants[name].term for name, grant in member.grants.items())
+        assert new_grant.term > max(grant.term for grant in original_grants.values())
 
 
 async def test_owned_resources_lists_only_current_grants(settings: EtcdSettings):
@@ -201,8 +201,8 @@ async def test_joining_member_gets_its_share_without_waiting_for_a_lease(setting
                 await third.wait_for_grants(1)
                 await asyncio.sleep(0.3)  # nothing else moves
                 assert sorted(len(member.grants) for member in (first, second, third)) == [1, 1, 2]
-                kept = {**first.grants, **second.grants, **third.grants}
-                assert sorted(kept) == PARTITIONS
+                all_grants = {**first.grants, **second.grants, **third.grants}
+                assert sorted(all_grants) == PARTITIONS
 
 
 async def test_stopping_member_hands_over_its_resources_without_waiting_for_its_lease(settings: EtcdSettings):
@@ -263,18 +263,18 @@ def parse_term(text: str) -> Term:
 async def test_owner_paused_past_its_lease_loses_its_grants_and_rejoins(
     process: MemberProcess, settings: EtcdSettings
 ):
-    old = dict(await process.until("owns", 4))
+    original_terms = dict(await process.until("owns", 4))
     process.process.send_signal(signal.SIGSTOP)
     async with running_owner(settings, PARTITIONS) as member:
         await member.wait_for_grants(4)
-        assert all(grant.term > parse_term(old[name]) for name, grant in member.grants.items())
+        assert all(grant.term > parse_term(original_terms[name]) for name, grant in member.grants.items())
         process.process.send_signal(signal.SIGCONT)
-        lost = dict(await process.until("lost", 4))
-        assert lost == old
-        regained = dict(await process.until("owns", 2))
+        lost_terms = dict(await process.until("lost", 4))
+        assert lost_terms == original_terms
+        regained_terms = dict(await process.until("owns", 2))
         await member.wait_for_grants(2)
-        assert not set(regained) & set(member.grants)
-        assert not set(regained.values()) & set(old.values())
+        assert not set(regained_terms) & set(member.grants)
+        assert not set(regained_terms.values()) & set(original_terms.values())
 
 
 async def test_slow_member_hands_over_and_takes_back_when_alone(
@@ -362,10 +362,10 @@ async def test_client_fails_over_from_a_silent_connection_without_losing_grants(
     etcd_nodes: EtcdCluster, settings: EtcdSettings
 ):
     async with relay(etcd_nodes.endpoints[0]) as proxy:
-        mixed = replace(settings, endpoints=(proxy.address, etcd_nodes.endpoints[1]))
+        proxied_settings = replace(settings, endpoints=(proxy.address, etcd_nodes.endpoints[1]))
         async with (
             running_owner(settings, ["ticker"]) as rival,
-            running_owner(mixed, [*PARTITIONS, "ticker"]) as member,
+            running_owner(proxied_settings, [*PARTITIONS, "ticker"]) as member,
         ):
             await rival.wait_for_grants(1)
             await member.wait_for_grants(4)
@@ -381,8 +381,8 @@ async def test_client_skips_endpoints_that_refuse_or_do_not_respond(
 ):
     async with relay(etcd_nodes.endpoints[0]) as silent:
         silent.mute()
-        mixed = replace(settings, endpoints=("127.0.0.1:1", silent.address, *etcd_nodes.endpoints))
-        async with asyncio.timeout(TIMEOUT_S), running_owner(mixed, ["partition/0"]) as member:
+        proxied_settings = replace(settings, endpoints=("127.0.0.1:1", silent.address, *etcd_nodes.endpoints))
+        async with asyncio.timeout(TIMEOUT_S), running_owner(proxied_settings, ["partition/0"]) as member:
             await member.wait_for_grants(1)
     with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
         await EtcdClient.open(EtcdSettings(("127.0.0.1:1",)))

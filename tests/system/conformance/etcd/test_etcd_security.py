@@ -37,7 +37,7 @@ def behind_tls(engine_tools: Tools, certificates: Path, *flags: str) -> Iterator
     client_auth = ["--client-cert-auth", f"--trusted-ca-file={authority.file}"]
     extra = [*client_auth, f"--cert-file={certificate}", f"--key-file={key}", *flags]
     try:
-        with etcd_cluster(engine_tools, 1, extra) as cluster:
+        with etcd_cluster(engine_tools, size=1, extra=extra) as cluster:
             client, client_key = authority.issue("client")
             cluster.ctl_extra = [f"--cacert={authority.file}", f"--cert={client}", f"--key={client_key}"]
             cluster.processes[0].wait_until(
@@ -78,13 +78,13 @@ async def test_etcd_connects_only_with_valid_certificates_on_both_sides(
     await coordinator.close()
     await client.close()
     unknown_ca = Authority(tmp_path, "stranger").file
-    for wrong in (
+    for invalid_settings in (
         EtcdSettings(settings.endpoints),
         replace(settings, certificate_file=None, key_file=None),
         replace(settings, ca_file=unknown_ca),
     ):
         with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
-            await EtcdClient.open(wrong)
+            await EtcdClient.open(invalid_settings)
     with pytest.raises(Mismatch, match="cannot be read"):
         await EtcdClient.open(replace(settings, ca_file=tmp_path / "nothing.pem"))
     with pytest.raises(Mismatch, match="only one of"):

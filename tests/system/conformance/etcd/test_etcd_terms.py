@@ -66,9 +66,9 @@ async def test_lease_is_renewed_while_the_event_loop_is_blocked(coordinator: Etc
     assert (await coordinator.acquire("ticker")).term > grant.term
 
 
-@pytest.mark.parametrize("arrived", [True, False])
+@pytest.mark.parametrize("request_arrived", [True, False])
 async def test_lost_response_to_acquire_or_release_leaves_exactly_one_owner_key(
-    client: EtcdClient, coordinator: EtcdCoordinator, monkeypatch: pytest.MonkeyPatch, arrived: bool
+    client: EtcdClient, coordinator: EtcdCoordinator, monkeypatch: pytest.MonkeyPatch, request_arrived: bool
 ):
     losses_left = {"owners/partition/0": 1}
     real_txn = Client.txn
@@ -77,7 +77,7 @@ async def test_lost_response_to_acquire_or_release_leaves_exactly_one_owner_key(
         key = conditions[0].key.decode().partition("coordination/")[2] if conditions else ""
         if losses_left.get(key):
             losses_left[key] -= 1
-            if arrived:
+            if request_arrived:
                 real_txn(self, conditions, then, otherwise)
             raise OutcomeUnknown("the answer was lost")
         return real_txn(self, conditions, then, otherwise)
@@ -106,12 +106,12 @@ async def test_handover_is_forced_when_the_owner_does_not_release_in_time(
 ):
     monkeypatch.setattr(reconciler, "_HAND_OVER_MAX_S", 0.2)
     owner = await EtcdCoordinator.open(client, group="processing")
-    stuck = [await owner.acquire(f"partition/{number}") for number in range(2)]
+    unreleased_grants = [await owner.acquire(f"partition/{number}") for number in range(2)]
     successor = await EtcdCoordinator.open(client, group="processing")
     grant = await asyncio.wait_for(successor.acquire("partition/1"), TIMEOUT_S)
-    assert stuck[1].lost.is_set()
-    assert not stuck[0].lost.is_set()
-    assert grant.term > stuck[1].term
+    assert unreleased_grants[1].lost.is_set()
+    assert not unreleased_grants[0].lost.is_set()
+    assert grant.term > unreleased_grants[1].term
     await successor.close()
     await owner.close()
 
@@ -121,23 +121,23 @@ async def test_raised_epoch_applies_to_new_terms_and_cannot_be_lowered(
 ):
     assert prepare_epoch(client)
     assert not prepare_epoch(client)
-    before = await coordinator.acquire("partition/0")
-    assert before.term.epoch == 1
+    first_grant = await coordinator.acquire("partition/0")
+    assert first_grant.term.epoch == 1
     assert raise_epoch(client) == 2
     assert raise_epoch(client, 5) == 5
     with pytest.raises(Rejected, match="can only be raised"):
         raise_epoch(client, 5)
-    after = await coordinator.acquire("partition/1")
-    assert after.term.epoch == 5
-    assert after.term > before.term
-    assert not before.lost.is_set(), "raising the epoch must not revoke existing grants"
-    await coordinator.verify(after.term)
+    later_grant = await coordinator.acquire("partition/1")
+    assert later_grant.term.epoch == 5
+    assert later_grant.term > first_grant.term
+    assert not first_grant.lost.is_set(), "raising the epoch must not revoke existing grants"
+    await coordinator.verify(later_grant.term)
     with pytest.raises(TermsBehind, match="veltrix cluster epoch raise --to 7"):
         await coordinator.verify(Term(epoch=6, revision=1))
 
 
 async def test_emptied_etcd_is_detected_and_repaired_by_raising_the_epoch(engine_tools: Tools):
-    with etcd_cluster(engine_tools, 1) as cluster:
+    with etcd_cluster(engine_tools, size=1) as cluster:
         client = await EtcdClient.open(EtcdSettings(cluster.endpoints))
         coordinator = await EtcdCoordinator.open(client, group="processing")
         for number in range(20):  # raise the revision above what the new etcd will reach

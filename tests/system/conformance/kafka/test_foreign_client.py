@@ -94,21 +94,21 @@ class Pipeline:
                     return head
                 await asyncio.wait([asyncio.ensure_future(self.metrics.progressed.wait())], timeout=0.5)
 
-    async def open_event(self, slug: str, *before: Envelope) -> str:
+    async def open_event(self, slug: str, *preceding_commands: Envelope) -> str:
         """Create and open an event. Its id depends on Kafka's timestamp, so it is read from the ledger."""
-        created = self.commands.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
-        self.write(*map(encode_command, (*before, created)))
+        create_command = self.commands.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
+        self.write(*map(encode_command, (*preceding_commands, create_command)))
         await self.wait_until_decided()
-        decision = await self.ledger.decision(created.id)
+        decision = await self.ledger.decision(create_command.id)
         self.write(encode_command(self.commands.envelope(OpenEvent(), decision[0].event)))
         return str(decision[0].event)
 
     async def assert_still_processing(self) -> None:
         """Assert that a new registration is accepted and that a replay reproduces the ledger."""
-        registered = self.commands.register(await self.open_event("afterwards"))
-        self.write(encode_command(registered))
+        register_command = self.commands.register(await self.open_event("afterwards"))
+        self.write(encode_command(register_command))
         await self.wait_until_decided()
-        assert await self.refusal_of(registered.id) == (Outcome.ACCEPTED, None)
+        assert await self.refusal_of(register_command.id) == (Outcome.ACCEPTED, None)
         assert not self.service.stuck
         await self.replay()
 
@@ -127,7 +127,11 @@ class Pipeline:
         replay.log = log.identity
         async with asyncio.timeout(TIMEOUT_S):
             while replay.state.next_offset < self.end:
-                await replay.decide(await log.read(0, replay.state.next_offset, 1_000, 5.0))
+                await replay.decide(
+                    await log.read(
+                        partition=0, offset=replay.state.next_offset, max_records=1_000, wait_s=5.0
+                    )
+                )
         await log.close()
         assert [row async for row in self.ledger.rows()] == await replay.rows()
 
@@ -135,7 +139,7 @@ class Pipeline:
 @pytest.fixture
 async def pipeline(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> AsyncIterator[Pipeline]:
     """A running service on a topic of its own."""
-    settings = await create_test_topics(tmp_path, kafka_broker, 1)
+    settings = await create_test_topics(tmp_path, kafka_broker, partitions=1)
     log = await KafkaLog.open(settings)
     ledger = await postgres_ledger(tmp_path, postgres_server)
     feed = await KafkaFeed.open(settings, listen=False)

@@ -61,9 +61,9 @@ def admin(kafka_broker: str) -> AdminClient:
 
 async def test_prepare_creates_topics_with_safe_settings_and_is_idempotent(kafka_broker: str, tmp_path: Path):
     settings = settings_for(tmp_path, kafka_broker)
-    shape = {"partitions": 3, "replication": 1, "min_insync": 1, "reply_partitions": 4}
-    assert len(await prepare_topics(settings, **shape)) == 3
-    assert await prepare_topics(settings, **shape) == []
+    topic_layout = {"partitions": 3, "replication": 1, "min_insync": 1, "reply_partitions": 4}
+    assert len(await prepare_topics(settings, **topic_layout)) == 3
+    assert await prepare_topics(settings, **topic_layout) == []
     topics = await inspect_topics(settings)
     assert topics.cluster_id and [broker.id for broker in topics.brokers] == [1]
     assert [
@@ -97,18 +97,22 @@ async def test_prepare_adds_partitions_to_existing_topics(settings: KafkaSetting
 
 
 async def test_incompatible_partitions_or_replication_are_refused_with_a_remedy(settings: KafkaSettings):
-    shape = {"partitions": 2, "replication": 1, "min_insync": 1, "reply_partitions": 2}
+    topic_layout = {"partitions": 2, "replication": 1, "min_insync": 1, "reply_partitions": 2}
     with pytest.raises(Mismatch, match="set at least 2"):
-        await prepare_topics(settings, **(shape | {"partitions": 1}))
+        await prepare_topics(settings, **(topic_layout | {"partitions": 1}))
     with pytest.raises(Mismatch, match="kafka-reassign-partitions"):
-        await prepare_topics(settings, **(shape | {"replication": 3}))
-    other = KafkaSettings(settings.bootstrap_servers, topic_prefix=settings.topic_prefix + "-other")
+        await prepare_topics(settings, **(topic_layout | {"replication": 3}))
+    unprepared = KafkaSettings(settings.bootstrap_servers, topic_prefix=settings.topic_prefix + "-other")
     with pytest.raises(Mismatch, match="start more brokers"):
-        await prepare_topics(other, **(shape | {"replication": 3}))
-    for kind in (KafkaLog, KafkaFeed):
+        await prepare_topics(unprepared, **(topic_layout | {"replication": 3}))
+    for adapter_class in (KafkaLog, KafkaFeed):
         with pytest.raises(Mismatch, match=r"set log\.partitions to 2"):
-            await kind.open(settings, partitions=5)
-    for opening in (KafkaLog.open(other), KafkaFeed.open(other), KafkaReplies.open(other, slot=0)):
+            await adapter_class.open(settings, partitions=5)
+    for opening in (
+        KafkaLog.open(unprepared),
+        KafkaFeed.open(unprepared),
+        KafkaReplies.open(unprepared, slot=0),
+    ):
         with pytest.raises(Mismatch, match="veltrix cluster prepare"):
             await opening
     with pytest.raises(Mismatch, match="reply_partitions"):
@@ -123,20 +127,20 @@ async def test_log_refuses_reads_and_appends_after_its_topic_is_recreated(
     await asyncio.gather(*(log.append(0, record) for record in records(5)))
     assert len(await values(log)) == 5
     await asyncio.wrap_future(admin.delete_topics([settings.commands])[settings.commands])
-    shape = {"partitions": 2, "replication": 1, "min_insync": 1, "reply_partitions": 2}
-    while not await prepare_topics(settings, **shape):  # until it is really gone
+    topic_layout = {"partitions": 2, "replication": 1, "min_insync": 1, "reply_partitions": 2}
+    while not await prepare_topics(settings, **topic_layout):  # until it is really gone
         pass
     with pytest.raises(Mismatch, match="restore"):
         async with asyncio.timeout(30):
             while True:
                 try:
-                    await log.read(0, 5, 10, 0.1)
+                    await log.read(partition=0, offset=5, max_records=10, wait_s=0.1)
                 except Unavailable:  # while there is no topic
                     await asyncio.sleep(0)
     async with asyncio.timeout(30):
         await log._watching  # this task ends once it has also noticed the new topic
     with pytest.raises(Mismatch, match="Stop, restore"):
-        await log.read(0, 0, 10, 0)
+        await log.read(partition=0, offset=0, max_records=10, wait_s=0)
     with pytest.raises(Unavailable, match="Stop, restore"):
         await log.append(0, Record(b"for the old one"))
     with pytest.raises(Mismatch, match=re.escape(identity.topic_id)):
@@ -159,7 +163,7 @@ async def test_log_refuses_reads_and_appends_when_the_cluster_id_changes(
     async with asyncio.timeout(30):
         await log._watching
     with pytest.raises(Mismatch, match="now belong to cluster another"):
-        await log.read(0, 0, 10, 0)
+        await log.read(partition=0, offset=0, max_records=10, wait_s=0)
     with pytest.raises(Unavailable, match="now belong to cluster another"):
         await log.append(0, Record(b"there"))
 
@@ -174,7 +178,7 @@ async def test_reading_a_deleted_offset_reports_the_available_range(
     assert await log.bounds(0) == (3, 5)
     assert await values(log, 0, 3) == [b"record 3", b"record 4"]
     with pytest.raises(Mismatch, match="holds the offsets 3 to 5, not 2"):
-        await log.read(0, 2, 10, 0)
+        await log.read(partition=0, offset=2, max_records=10, wait_s=0)
 
 
 def count_consumer_threads() -> int:
@@ -195,9 +199,12 @@ async def test_sequential_reads_use_prefetched_records_and_one_thread(log: Kafka
     reader._assign = recording_assign  # type: ignore[method-assign] # a spy
     for partition in (0, 1):
         for offset in range(0, 200, 10):
-            fetched = await log.read(partition, offset, 10, 0)
+            fetched = await log.read(partition=partition, offset=offset, max_records=10, wait_s=0)
             assert [record.offset for record in fetched] == list(range(offset, offset + 10))
-        assert [record.offset for record in await log.read(partition, 190, 5, 0)] == list(range(190, 195))
+        assert [
+            record.offset
+            for record in await log.read(partition=partition, offset=190, max_records=5, wait_s=0)
+        ] == list(range(190, 195))
     assert assigned == [0, 1]
     assert count_consumer_threads() <= before + 1
 
@@ -206,7 +213,7 @@ async def test_prefetching_pauses_for_a_slow_reader_without_losing_records(
     log: KafkaLog, monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setattr(read_window, "AHEAD_MAX_RECORDS", 50)
-    paused: list[bool] = []
+    pause_calls: list[bool] = []
     reader = log._reader_for(0)
     pause = reader._pause
 
@@ -214,18 +221,23 @@ async def test_prefetching_pauses_for_a_slow_reader_without_losing_records(
         pause_calls.append(paused)
         pause(window, paused=paused)
 
-    pause_calls = paused
     monkeypatch.setattr(reader, "_pause", recording_pause)
     expected = [record.value for record in records(2_000)]
     received: list[bytes] = []
     for start in range(0, 2_000, 500):
         await asyncio.gather(*(log.append(0, record) for record in records(500, start)))
         while len(received) < start + 250:
-            received += [record.value for record in await log.read(0, len(received), 7, 1)]
+            received += [
+                record.value
+                for record in await log.read(partition=0, offset=len(received), max_records=7, wait_s=1)
+            ]
     while len(received) < 2_000:
-        received += [record.value for record in await log.read(0, len(received), 7, 1)]
+        received += [
+            record.value
+            for record in await log.read(partition=0, offset=len(received), max_records=7, wait_s=1)
+        ]
     assert received == expected
-    assert True in paused and False in paused
+    assert True in pause_calls and False in pause_calls
 
 
 async def test_appends_beyond_the_queue_limit_are_refused_and_not_written(
@@ -264,24 +276,24 @@ async def test_producer_is_replaced_after_a_delivery_timeout_unless_it_is_new(
     """A producer that had enough time to find the leader and failed may never find it."""
     feed, replies = await KafkaFeed.open(settings), await KafkaReplies.open(settings, slot=1)
     try:
-        await feed.publish(0, [fact(1)], 1)
+        await feed.publish(0, [fact(1)], next_offset=1)
         assert log._appender is not None
-        owners = (log._appender, feed, replies)
+        adapters = (log._appender, feed, replies)
         timeout_error = KafkaError(KafkaError._MSG_TIMED_OUT)
-        original_clients = [owner._client for owner in owners]
+        original_clients = [adapter._client for adapter in adapters]
         for client in original_clients:
             assert client is not None
             client.report_failure(timeout_error)
         await asyncio.sleep(0)
-        assert [owner._client for owner in owners] == original_clients, "new producers must be kept"
+        assert [adapter._client for adapter in adapters] == original_clients, "new producers must be kept"
         monkeypatch.setattr(threads, "_LEADER_DISCOVERY_S", 0.0)
         for client in original_clients:
             assert client is not None
             client.report_failure(timeout_error)
         await asyncio.sleep(0)
-        assert not {*original_clients} & {owner._client for owner in owners}
+        assert not {*original_clients} & {adapter._client for adapter in adapters}
         await log.append(0, Record(b"after"))
-        await feed.publish(0, [fact(2)], 2)
+        await feed.publish(0, [fact(2)], next_offset=2)
         listener = Listener()
         replies.listen(listener)
         replies.send(replies.address, [reply(1)])
@@ -294,8 +306,8 @@ async def test_producer_is_replaced_after_a_delivery_timeout_unless_it_is_new(
 async def test_append_wakes_a_waiting_reader_on_another_client(settings: KafkaSettings, log: KafkaLog):
     reader = await KafkaLog.open(settings, write=False)
     try:
-        assert await reader.read(0, 0, 10, 0) == []
-        waiting = asyncio.create_task(reader.read(0, 0, 10, 60))
+        assert await reader.read(partition=0, offset=0, max_records=10, wait_s=0) == []
+        waiting = asyncio.create_task(reader.read(partition=0, offset=0, max_records=10, wait_s=60))
         appended = await log.append(0, Record(b"now"))
         assert [record.append_ms for record in await waiting] == [appended.append_ms]
         assert await reader.bounds(0) == await log.bounds(0) == (0, 1)
@@ -310,62 +322,67 @@ async def test_published_facts_reach_another_clients_subscribers_in_whole_batche
     listener = await KafkaFeed.open(settings)
     try:
         batches, slow = listener.subscribe(), listener.subscribe()
-        await publisher.publish(1, [fact(1), fact(2)], 5)
-        await publisher.publish(1, [], 9)
+        await publisher.publish(1, [fact(1), fact(2)], next_offset=5)
+        await publisher.publish(1, [], next_offset=9)
         first, second = await take(batches, 2)
         assert listener.waiting == 2, "another subscriber took none yet"
         await take(slow, 2)
         assert listener.waiting == 0
         assert (first.partition, list(first.facts), first.next_offset) == (1, [fact(1), fact(2)], 5)
-        assert (second.partition, list(second.facts), second.next_offset) == (1, [], 9)
+        assert second.partition == 1
+        assert list(second.facts) == []
+        assert second.next_offset == 9
         await listener.close()
         with pytest.raises(StopAsyncIteration):
             await anext(batches)
         await publisher.close()
         with pytest.raises(Unavailable):
-            await publisher.publish(1, [fact(3)], 10)
+            await publisher.publish(1, [fact(3)], next_offset=10)
     finally:
         await listener.close()
         await publisher.close()
 
 
 async def test_replies_to_the_previous_holder_of_a_slot_are_ignored(kafka_broker: str, tmp_path: Path):
-    earlier = await kafka_replies(tmp_path, engine=kafka_broker)
-    address = earlier.address
-    await earlier.close()
-    later = await kafka_replies(tmp_path, engine=kafka_broker)
+    previous_holder = await kafka_replies(tmp_path, engine=kafka_broker)
+    previous_address = previous_holder.address
+    await previous_holder.close()
+    new_holder = await kafka_replies(tmp_path, engine=kafka_broker)
     sender = await KafkaReplies.open(settings_for(tmp_path, kafka_broker), slot=None)
     try:
-        assert later.address.split(".")[0] == address.split(".")[0] == "1"
+        assert new_holder.address.split(".")[0] == previous_address.split(".")[0] == "1"
         listener = Listener()
-        later.listen(listener)
-        sender.send(address, [reply(1)])
-        sender.send(later.address, [reply(2)])
+        new_holder.listen(listener)
+        sender.send(previous_address, [reply(1)])
+        sender.send(new_holder.address, [reply(2)])
         assert await listener.wait_for(1) == [reply(2)]
-        sender.send(later.address, [reply(3)])
+        sender.send(new_holder.address, [reply(3)])
         assert await listener.wait_for(2) == [reply(2), reply(3)]
     finally:
         await sender.close()
-        await later.close()
-    later.send(address, [reply(4)])  # sending after close must not raise
+        await new_holder.close()
+    new_holder.send(previous_address, [reply(4)])  # sending after close must not raise
 
 
 async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
     settings: KafkaSettings, log: KafkaLog, monkeypatch: pytest.MonkeyPatch
 ):
     """A consumer that twice reports no connection may never reconnect by itself."""
-    real_look, renew = threads.PolledConsumer._count_disconnected_reports, threads.PolledConsumer._renew
-    renewed: set[int] = set()
+    real_count_reports, real_renew = (
+        threads.PolledConsumer._count_disconnected_reports,
+        threads.PolledConsumer._renew,
+    )
+    renewed_consumers: set[int] = set()
     disconnected = False
 
-    def look_without_brokers(client: threads.PolledConsumer[Any], figures: ClientFigures) -> None:
-        real_look(client, figures._replace(brokers={}) if disconnected else figures)
+    def count_reports_without_brokers(client: threads.PolledConsumer[Any], statistics: ClientFigures) -> None:
+        real_count_reports(client, statistics._replace(brokers={}) if disconnected else statistics)
 
     def recording_renew(client: threads.PolledConsumer[Any], old: Consumer) -> Consumer:
-        renewed.add(id(client))
-        return renew(client, old)
+        renewed_consumers.add(id(client))
+        return real_renew(client, old)
 
-    monkeypatch.setattr(threads.PolledConsumer, "_count_disconnected_reports", look_without_brokers)
+    monkeypatch.setattr(threads.PolledConsumer, "_count_disconnected_reports", count_reports_without_brokers)
     monkeypatch.setattr(threads.PolledConsumer, "_renew", recording_renew)
     monkeypatch.setattr(threads, "INTERVAL_MS", 200)
     feed, replies = await KafkaFeed.open(settings), await KafkaReplies.open(settings, slot=1)
@@ -374,15 +391,15 @@ async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
         replies.listen(listener)
         for turn in range(1, 4):
             await log.append(0, Record(b"%d" % turn))
-            await feed.publish(0, [fact(turn)], turn)
+            await feed.publish(0, [fact(turn)], next_offset=turn)
             replies.send(replies.address, [reply(turn)])
-            fetched = await log.read(0, turn - 1, 10, 10)
+            fetched = await log.read(partition=0, offset=turn - 1, max_records=10, wait_s=10)
             assert [record.value for record in fetched] == [b"%d" % turn]
             assert [published.seq for published in (await take(facts, 1))[0].facts] == [turn]
             assert await listener.wait_for(turn) == [reply(number) for number in range(1, turn + 1)]
-            renewed.clear()
+            renewed_consumers.clear()
             disconnected = True
-            while len(renewed) < 3:  # noqa: ASYNC110 - filled by the consumer threads
+            while len(renewed_consumers) < 3:  # noqa: ASYNC110 - filled by the consumer threads
                 await asyncio.sleep(0.05)
             disconnected = False
     finally:

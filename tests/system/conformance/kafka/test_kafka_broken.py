@@ -189,7 +189,10 @@ async def _read_values(log: KafkaLog, count: int) -> list[bytes]:
     fetched: list[bytes] = []
     while len(fetched) < count:
         try:
-            fetched += [record.value for record in await log.read(0, len(fetched), 500, 1)]
+            fetched += [
+                record.value
+                for record in await log.read(partition=0, offset=len(fetched), max_records=500, wait_s=1)
+            ]
         except Unavailable:
             await asyncio.sleep(0)
     return fetched
@@ -201,58 +204,62 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
     log = await KafkaLog.open(settings)
     reader = await KafkaLog.open(settings, write=False)
     acknowledged: dict[int, bytes] = {}
-    stopping, flowing = asyncio.Event(), asyncio.Event()
+    stopping, appends_progressed = asyncio.Event(), asyncio.Event()
 
-    async def caller(name: int) -> list[int]:
+    async def append_until_stopped(writer_id: int) -> list[int]:
         offsets: list[int] = []
         while not stopping.is_set():
-            value = b"%d/%d" % (name, len(offsets))
+            value = b"%d/%d" % (writer_id, len(offsets))
             appended = await log.append(0, Record(value))
             assert acknowledged.setdefault(appended.offset, value) is value
             offsets.append(appended.offset)
             if len(acknowledged) % 500 == 0:
-                flowing.set()
+                appends_progressed.set()
         return offsets
 
-    seen: list[bytes] = []
-    progressed = asyncio.Event()
+    followed_values: list[bytes] = []
+    reads_progressed = asyncio.Event()
 
     async def follow() -> None:
         while True:
             try:
-                fetched = await reader.read(0, len(seen), 200, 0.1)
+                fetched = await reader.read(
+                    partition=0, offset=len(followed_values), max_records=200, wait_s=0.1
+                )
             except Unavailable:
                 await asyncio.sleep(0)
                 continue
-            assert [record.offset for record in fetched] == list(range(len(seen), len(seen) + len(fetched)))
-            seen.extend(record.value for record in fetched)
-            progressed.set()
+            assert [record.offset for record in fetched] == list(
+                range(len(followed_values), len(followed_values) + len(fetched))
+            )
+            followed_values.extend(record.value for record in fetched)
+            reads_progressed.set()
 
-    following = asyncio.create_task(follow())
-    callers = [asyncio.create_task(caller(name)) for name in range(20)]
+    reader_task = asyncio.create_task(follow())
+    writers = [asyncio.create_task(append_until_stopped(writer_id)) for writer_id in range(20)]
     try:
-        await flowing.wait()
+        await appends_progressed.wait()
         await asyncio.to_thread(own_broker.kill)
         await asyncio.to_thread(own_broker.launch().wait_until, own_broker.is_ready, "Kafka")
-        flowing.clear()
-        await flowing.wait()
+        appends_progressed.clear()
+        await appends_progressed.wait()
         stopping.set()
-        for offsets in await asyncio.gather(*callers):
+        for offsets in await asyncio.gather(*writers):
             assert offsets == sorted(offsets)
         _, end = await log.bounds(0)
         values = await _read_values(log, end)
         assert {offset: values[offset] for offset in acknowledged} == acknowledged
         assert len(values) == end == len(set(values)), "records must not be duplicated"
         async with asyncio.timeout(120):
-            while len(seen) < end:
-                progressed.clear()
-                await progressed.wait()
-        assert seen == values
+            while len(followed_values) < end:
+                reads_progressed.clear()
+                await reads_progressed.wait()
+        assert followed_values == values
     finally:
-        following.cancel()
-        for task in callers:
+        reader_task.cancel()
+        for task in writers:
             task.cancel()
-        await asyncio.gather(following, *callers, return_exceptions=True)
+        await asyncio.gather(reader_task, *writers, return_exceptions=True)
         await log.close()
         await reader.close()
 
@@ -289,11 +296,11 @@ async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_read
     async def read_forever() -> None:
         while True:
             with suppress(Unavailable):
-                await log.read(0, 1, 10, 0.1)
+                await log.read(partition=0, offset=1, max_records=10, wait_s=0.1)
             await asyncio.sleep(0)
 
     await append_with_retry(log, b"first")
-    await log.read(0, 0, 10, 1)
+    await log.read(partition=0, offset=0, max_records=10, wait_s=1)
     reading = asyncio.create_task(read_forever())
     try:
         async with asyncio.timeout(240):
@@ -330,12 +337,13 @@ async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_br
     log = await KafkaLog.open(settings)
     try:
         before = await append_with_retry(log, b"before")
-        assert len(await log.read(0, before.offset, 10, 0)) == 1
+        assert len(await log.read(partition=0, offset=before.offset, max_records=10, wait_s=0)) == 1
         own_broker.signal(signal.SIGSTOP)
         try:
             sent = [asyncio.create_task(log.append(0, Record(b"under way")))]
             for _ in range(3):
-                await asyncio.sleep(0)  # it is handed to the client, and what follows waits for its outcome
+                # let the first record reach the producer; later records queue behind it
+                await asyncio.sleep(0)
             sent += [asyncio.create_task(log.append(0, Record(b"left"))) for _ in range(5)]
             async with asyncio.timeout(60):  # librdkafka by itself would try for minutes
                 first, *others = await asyncio.gather(*sent, return_exceptions=True)
@@ -381,7 +389,7 @@ async def can_round_trip(settings: KafkaSettings) -> bool:
         log = await open_with_retry(settings)
     try:
         appended = await log.append(0, Record(b"secret"))
-        fetched = await log.read(0, appended.offset, 1, 5)
+        fetched = await log.read(partition=0, offset=appended.offset, max_records=1, wait_s=5)
         return [record.value for record in fetched] == [b"secret"]
     finally:
         await log.close()
@@ -408,7 +416,7 @@ async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
     known_ca: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
     unknown_ca = known_ca | {"ca_file": files / "stranger.pem"}
     tls, sasl = (own_broker.address("TLS"),), (own_broker.address("SASL"),)
-    wrong = [
+    invalid_settings = [
         KafkaSettings(tls, "tls", **known_ca),
         KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "guessed", **known_ca),
         KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **unknown_ca),
@@ -416,7 +424,10 @@ async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
     reasons = ("certificate", "invalid credentials", "certificate verify")
     async with asyncio.timeout(120):
         await asyncio.gather(
-            *(wait_for_refusal(settings, reason) for settings, reason in zip(wrong, reasons, strict=True))
+            *(
+                wait_for_refusal(settings, reason)
+                for settings, reason in zip(invalid_settings, reasons, strict=True)
+            )
         )
 
 

@@ -49,14 +49,14 @@ async def _fill(directory: Path) -> None:
     await notification_settings.close()
     notices = await SqliteNotices.open(directory / "notices.db")
     await plan(notices, mail(1, expires_ms=9_000), hook(2, ordered=True), hook(3, ordered=True))
-    claimed = await notices.claim(1_000, 10, LEASE_MS, AMPLE_LIMITS)
+    claimed = await notices.claim(now_ms=1_000, limit=10, lease_ms=LEASE_MS, allowed=AMPLE_LIMITS)
     await notices.finish(
         [result(claim, NoticeStatus.REFUSED, 1_100, None, Sent.REFUSED) for claim in claimed]
     )
-    await notices.change_mail_usage("email", [(1_000, 1)], 0)
+    await notices.change_mail_usage("email", [(1_000, 1)], version=0)
     await notices.change_target(Target("ep_1", TargetState.DISABLED, since_ms=1, why="410"))
     await notices.carry_out(
-        AdminAction(AdminActionKind.PING, "org", created_ms=500, seq=1), Progress(), 2_000
+        AdminAction(AdminActionKind.PING, "org", created_ms=500, seq=1), Progress(), now_ms=2_000
     )
     await notices.close()
 
@@ -80,14 +80,16 @@ async def test_notification_rows_are_imported_and_sequences_continue(
         await importer.fill(table, dump.rows(table))
         assert await importer.compare(table, dump.rows(table)) == (dump.count(table), "")
     assert set(await importer.occupied()) >= {"notification.progress", "outreach.orders"}
-    await importer.complete([], "topic", 1)
+    await importer.complete(heads=[], topic_id="topic", log_partitions=1)
     importer.close()
     notices = await postgres_notices(tmp_path, postgres_server)
     notification_settings = await postgres_outreach(tmp_path, postgres_server)
     assert await notices.progress() == Progress(1)
     assert len(await notices.attempts(mail(1).id)) == 1
     assert (await notices.counts())[NoticeStatus.REFUSED] == 2
-    assert [row.notice for row in await notices.search(NoticeFilter(), None, 1)] == [hook(3, ordered=True)]
+    assert [row.notice for row in await notices.search(NoticeFilter(), before=None, limit=1)] == [
+        hook(3, ordered=True)
+    ]
     assert await notification_settings.endpoints() == [ENDPOINT]
     assert (
         await notification_settings.add_action(
@@ -116,7 +118,10 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     theatre = await commands.create(conference(slug="theatre", hall="[main]\nA: 1-3"))
     await commands.decide(commands.register(theatre))
     assert await source.taken_seats(theatre)
-    before, matches = await rows(source), await source.registrations(Filter(event, guest="gina"), -1, 10)
+    before, matches = (
+        await rows(source),
+        await source.registrations(Filter(event, guest="gina"), after=-1, limit=10),
+    )
     assert len(matches) == 1
     await source.close()
     await empty_tables(postgres_server, tmp_path, "veltrix")
@@ -125,9 +130,9 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     for table in (name for name in dump.tables if name.startswith("ledger.")):
         await importer.fill(table, dump.rows(table))
         assert await importer.compare(table, dump.rows(table)) == (dump.count(table), "")
-    await importer.complete(dump.heads(), LOG.topic_id, LOG.partitions)
+    await importer.complete(heads=dump.heads(), topic_id=LOG.topic_id, log_partitions=LOG.partitions)
     importer.close()
     target = await postgres_ledger(tmp_path, postgres_server)
-    assert await target.registrations(Filter(event, guest="gina"), -1, 10) == matches
+    assert await target.registrations(Filter(event, guest="gina"), after=-1, limit=10) == matches
     assert await rows(target) == before
     await target.close()

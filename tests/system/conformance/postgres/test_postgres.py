@@ -256,14 +256,15 @@ async def test_commit_that_reached_only_the_primary_has_an_unknown_outcome(serve
     _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
-        (waiting,) = await until(lambda: waiting_commits(admin))
-        await admin.execute("SELECT pg_cancel_backend($1)", waiting)
+        (waiting_pid,) = await until(lambda: waiting_commits(admin))
+        await admin.execute("SELECT pg_cancel_backend($1)", waiting_pid)
         with pytest.raises(OutcomeUnknown, match="only on the primary"):
             await committing
     await ledger.close()
 
 
 async def test_primary_without_its_standbys_serves_reads_but_fails_the_barrier(server: PostgresServer):
+    """`barrier` checks that the server is still the primary, which needs a standby's confirmation."""
     ledger = await open_ledger(server, **SHORT_TIMEOUTS)
     async with without_standby(server):
         assert await ledger.head(0) is None
@@ -280,18 +281,18 @@ async def test_a_cancelled_statement_sends_no_cancel_request(server: PostgresSer
     sleeping = asyncio.create_task(link.connection.execute("SELECT pg_sleep(60)"))
     async with superuser(server) as admin:
 
-        async def states() -> list[Any]:
+        async def active_sessions() -> list[Any]:
             return list(
                 await admin.fetch("SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state = 'active'", pid)
             )
 
-        await until(states)
+        await until(active_sessions)
         sleeping.cancel()
         with pytest.raises((asyncio.CancelledError, asyncpg.PostgresError)):
             await sleeping
         assert link.connection.is_closed()
         await asyncio.sleep(0.1)
-        assert await states()
+        assert await active_sessions()
         await admin.execute("SELECT pg_terminate_backend($1)", pid)
 
 
@@ -339,8 +340,10 @@ async def test_missing_primary_raises_unavailable_naming_each_host(server: Postg
             with pytest.raises(Unavailable) as raised:
                 await postgres.check()
             assert hung in str(raised.value) and closed in str(raised.value)
-    assert (meters.failed, meters.connected_s) == ([True, True], [])
-    assert (meters.calls_failed, meters.calls) == ([False, False], [])
+    assert meters.failed == [True, True]
+    assert meters.connected_s == []
+    assert meters.calls_failed == [False, False]
+    assert meters.calls == []
     await postgres.close()
 
 
@@ -358,7 +361,7 @@ async def test_pool_limits_its_connections_and_reports_timings(server: PostgresS
     assert [writing for writing, *_ in meters.calls] == [False] * 12
     assert all(seconds >= 0.05 for *_, seconds in meters.calls)
     assert max(waited_s for _, waited_s, _ in meters.calls) > 0.05, "the fourth call should have waited"
-    assert postgres.figures == (0, 3, 0, 0)
+    assert postgres.figures == (0, 3, 0, 0)  # in use, idle, waiting, failovers
     await postgres.close()
 
 
@@ -398,23 +401,23 @@ async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[
         account = unprivileged()
         account.chown(directory)
         node = PostgresNode("standby", "127.0.0.1", free_port(), directory)
-        copy = [
+        backup_command = [
             str(engine_tools.postgres("pg_basebackup")),
             "--pgdata",
             str(node.data),
             "--write-recovery-conf",
         ]
-        source = ["--host", server.host, "--port", str(server.port), "--username", server.superuser]
+        source_options = ["--host", server.host, "--port", str(server.port), "--username", server.superuser]
         command = account.wrap_command(
-            [*copy, *source, "--checkpoint=fast", "--no-sync", "--wal-method=stream"]
+            [*backup_command, *source_options, "--checkpoint=fast", "--no-sync", "--wal-method=stream"]
         )
         copying = await asyncio.create_subprocess_exec(*command, cwd=directory)
         assert await copying.wait() == 0
         start = account.wrap_command(start_command(engine_tools, node, {"fsync": "off"}))
         with running(start, directory / "log", signal.SIGQUIT):
-            copied = PostgresServer(node.host, node.port, server.superuser)
-            await until(lambda: _accepts_connections(copied))
-            yield copied
+            replica = PostgresServer(node.host, node.port, server.superuser)
+            await until(lambda: _accepts_connections(replica))
+            yield replica
 
 
 async def _accepts_connections(server: PostgresServer) -> bool:
@@ -428,16 +431,16 @@ async def _accepts_connections(server: PostgresServer) -> bool:
 async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_again(
     server: PostgresServer, standby: PostgresServer
 ):
-    old, new = (f"{node.host}:{node.port}" for node in (server, standby))
+    old_address, new_address = (f"{node.host}:{node.port}" for node in (server, standby))
     async with AsyncExitStack() as cleanup:
         standby_ledger = await open_ledger(standby)
         cleanup.push_async_callback(standby_ledger.close)
         with pytest.raises(Unavailable, match="not the primary"):
             await standby_ledger.head(0)
-        ledger = await open_ledger(server, hosts=(new, old))
+        ledger = await open_ledger(server, hosts=(new_address, old_address))
         cleanup.push_async_callback(ledger.close)
         await gateway(ledger)
-        assert connections_of(ledger).primary == old
+        assert connections_of(ledger).primary == old_address
         async with superuser(standby) as admin:
             assert await admin.fetchval("SELECT pg_promote()")
 
@@ -446,7 +449,7 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
 
             await until(is_promoted)
         await standby_ledger.head(0)
-        assert connections_of(standby_ledger).primary == new
+        assert connections_of(standby_ledger).primary == new_address
         # Split brain: a client that has seen the newer timeline must never return to the older one.
         pool = connections_of(standby_ledger)
         primary = await find_primary(pool.settings, "probe", pool.settings.addresses())
@@ -475,28 +478,31 @@ async def _platform_on(server: PostgresServer, **shared: Any) -> AsyncIterator[P
 async def test_the_list_of_changes_misses_nothing_in_a_failover(
     server: PostgresServer, standby: PostgresServer
 ):
-    """The reader's cursor is even ahead of the new primary, which decides the last orders again."""
+    """The standby is promoted without the last orders, so the reader's cursor is ahead of the new primary.
+
+    The new primary then decides those orders again from the log.
+    """
     reader, shared = (
         ChangeReader(),
         {"log": FastPollingLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()},
     )
     async with (
         _platform_on(server, **shared) as platform,
-        superuser(server) as old,
-        superuser(standby) as new,
+        superuser(server) as old_primary,
+        superuser(standby) as new_primary,
     ):
         events = [await platform.open_event(**ROOMY) for _ in range(4)]
         await sell_while_reading(platform, reader, events, range(12))
-        written = await old.fetchval("SELECT pg_current_wal_insert_lsn()")
-        await old.execute("SELECT pg_switch_wal()")
-        await until(lambda: new.fetchval("SELECT pg_last_wal_replay_lsn() >= $1", written))
-        assert await new.fetchval("SELECT pg_promote()")
+        written_lsn = await old_primary.fetchval("SELECT pg_current_wal_insert_lsn()")
+        await old_primary.execute("SELECT pg_switch_wal()")
+        await until(lambda: new_primary.fetchval("SELECT pg_last_wal_replay_lsn() >= $1", written_lsn))
+        assert await new_primary.fetchval("SELECT pg_promote()")
         for event in events:
             await platform.register(event)
-        await assert_complete(platform, reader, 12)
+        await assert_complete(platform, reader, disputes=12)
     async with _platform_on(standby, **shared) as platform:
         await sell_while_reading(platform, reader, events, range(12, 24))
-        await assert_complete(platform, reader, 24)
+        await assert_complete(platform, reader, disputes=24)
 
 
 async def test_page_of_facts_reads_about_as_many_blocks_with_ten_times_the_data(server: PostgresServer):

@@ -66,7 +66,7 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
         _, errors = await process.communicate()
         assert (process.returncode != 0) == fails, errors.decode()
 
-    async def catalogues() -> Mapping[str, object]:
+    async def read_schemas() -> Mapping[str, object]:
         return {database: await catalogue(server, database) for database in DATABASES}
 
     async def take_over(term: Term) -> int:
@@ -79,7 +79,7 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
 
     await prepare_databases(settings)
     await take_over(TERM)
-    before = await catalogues()
+    before = await read_schemas()
     for database in DATABASES:
         await run_tool("pg_dump", "--format=custom", f"--file={tmp_path / database}", database)
     for number, (options, new_server) in enumerate([([], False), ([], True), (["--no-privileges"], False)]):
@@ -94,7 +94,7 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
                 "pg_restore", *options, f"--dbname={database}", str(tmp_path / database), fails=new_server
             )
         assert await prepare_databases(settings) != []
-        assert await catalogues() == before, (options, new_server)
+        assert await read_schemas() == before, (options, new_server)
         assert await prepare_databases(settings) == []
         await take_over(Term(epoch=1, revision=TERM.revision + number + 1))
         schema = await examine_schema(replace(settings, user=PROCESSING), vault=False)

@@ -103,12 +103,12 @@ async def test_concurrent_migrations_create_the_schema_once(empty_database: Post
 async def test_database_with_an_unknown_migration_is_refused(server: PostgresServer):
     database = settings_of(server, OWNER, VAULT)
     async with superuser(server, VAULT) as admin:
-        before = await admin.fetchval(
+        original_version = await admin.fetchval(
             "UPDATE migrations.versions SET version_num = 'v9999' RETURNING 'v0001'"
         )
         with pytest.raises(Mismatch, match="v9999"):
             await migrate(database, vault=True)
-        await admin.execute("UPDATE migrations.versions SET version_num = $1", before)
+        await admin.execute("UPDATE migrations.versions SET version_num = $1", original_version)
     assert await migrate(database, vault=True) == []
 
 
@@ -119,18 +119,18 @@ async def test_release_accepts_a_newer_schema_with_additions_but_not_removals(
     addition = SqlFile("p9998_add", "CREATE TABLE ledger.later (id integer)")
     removal = SqlFile("p9999_remove", "DROP TABLE ledger.guests")
 
-    async def migrate_later(*steps: SqlFile, oldest: str) -> None:
-        later = replace(files, migrations=(*files.migrations, *steps), oldest_compatible=oldest)
+    async def migrate_as_future_release(*steps: SqlFile, oldest: str) -> None:
+        future_files = replace(files, migrations=(*files.migrations, *steps), oldest_compatible=oldest)
         with monkeypatch.context() as patch:
-            patch.setattr(migrator, "sql_files", lambda vault: later)
+            patch.setattr(migrator, "sql_files", lambda vault: future_files)
             assert await migrate(empty_database, vault=False) == [steps[-1].name]
 
     await migrate(empty_database, vault=False)
-    await migrate_later(addition, oldest=files.oldest_compatible)
+    await migrate_as_future_release(addition, oldest=files.oldest_compatible)
     assert await migrate(empty_database, vault=False) == []
     schema = await examine_schema(empty_database, vault=False)
     assert (schema.step, schema.steps) == ("p9998", ())
-    await migrate_later(addition, removal, oldest="p9998")
+    await migrate_as_future_release(addition, removal, oldest="p9998")
     with pytest.raises(Mismatch, match="p9999"):
         await migrate(empty_database, vault=False)
 
@@ -293,17 +293,27 @@ async def test_status_counters_match_the_rows_after_concurrent_dispatch(
 
     async def dispatch(number: int, store: PostgresNotices) -> None:
         for step in range(12):
-            claimed = await store.claim(1_000 + step * LEASE_MS, 5, LEASE_MS)
-            done = [
+            claimed = await store.claim(now_ms=1_000 + step * LEASE_MS, limit=5, lease_ms=LEASE_MS)
+            results = [
                 result(claim, statuses[(index + step) % 7], 10**9 if index else None)
                 for index, claim in enumerate(claimed[: 2 + number])
             ]
-            await store.finish(done)
+            await store.finish(results)
 
     for seq in range(1, 5):
-        await stores[0].record(0, seq - 1, seq, Planned([notice(seq, f"p{n}") for n in range(20)]))
+        await stores[0].record(
+            partition=0,
+            after_seq=seq - 1,
+            upto_seq=seq,
+            planned=Planned([notice(seq, f"p{n}") for n in range(20)]),
+        )
     await asyncio.gather(*(dispatch(number, store) for number, store in enumerate(stores)))
-    await stores[0].record(0, 4, 5, Planned([notice(5, "p1")], erased=[("evt", f"p{n}") for n in range(5)]))
+    await stores[0].record(
+        partition=0,
+        after_seq=4,
+        upto_seq=5,
+        planned=Planned([notice(5, "p1")], erased=[("evt", f"p{n}") for n in range(5)]),
+    )
     async with superuser(server) as admin:
         status_rows = await admin.fetch("SELECT status, count(*) FROM notification.notices GROUP BY status")
     counted = {NoticeStatus(status): count for status, count in status_rows}
@@ -321,12 +331,17 @@ SELECT id FROM notification.claim(100, 4, 1000, '', '', '', '{}', '{}', '{}', '{
 async def test_claim_skips_notices_locked_by_another_dispatcher(server: PostgresServer, tmp_path: Path):
     postgres = await open_pool(tmp_path, server, NOTIFICATION)
     store = PostgresNotices(postgres)
-    await store.record(0, 0, 1, Planned([notice(1, f"person-{number}") for number in range(10)]))
+    await store.record(
+        partition=0,
+        after_seq=0,
+        upto_seq=1,
+        planned=Planned([notice(1, f"person-{number}") for number in range(10)]),
+    )
     async with superuser(server) as admin, admin.transaction():
-        held = await admin.fetch(CLAIM_FOUR_NOTICES)
-        claimed = await store.claim(100, 10, LEASE_MS)
+        locked_rows = await admin.fetch(CLAIM_FOUR_NOTICES)
+        claimed = await store.claim(now_ms=100, limit=10, lease_ms=LEASE_MS)
         assert len(claimed) == 6
-        assert not {claim.notice.id for claim in claimed} & {row["id"] for row in held}
+        assert not {claim.notice.id for claim in claimed} & {row["id"] for row in locked_rows}
     await postgres.close()
 
 
@@ -337,17 +352,17 @@ async def test_scrubbing_leaves_no_byte_of_a_destroyed_key(server: PostgresServe
     keys = dict(await vault.reserve(500))
     destroyed_ids = list(keys)[::2]
 
-    async def on_disk() -> bytes:
+    async def read_table_file() -> bytes:
         async with superuser(server, VAULT) as admin:
             await admin.execute("CHECKPOINT")
             content = await admin.fetchval("SELECT pg_read_binary_file(pg_relation_filepath('vault.keys'))")
             return bytes(content)
 
-    content = await on_disk()
+    content = await read_table_file()
     assert all(key in content for key in keys.values())  # the search would find them
     await vault.destroy(destroyed_ids)
     await scrub(settings_of(server, OWNER, VAULT))
-    content = await on_disk()
+    content = await read_table_file()
     assert [key_id for key_id, key in keys.items() if key in content] == list(keys)[1::2]
     assert await vault.keys(list(keys)) == {key_id: keys[key_id] for key_id in list(keys)[1::2]}
     await postgres.close()

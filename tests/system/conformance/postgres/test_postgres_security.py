@@ -112,7 +112,7 @@ async def test_migration_and_takeover_work_with_mutual_tls_and_passwords(tls_set
         "Zu\u0308rich",  # a decomposed umlaut
         "Z\u00fcrich",
         "soft\u00adhyphen and\u00a0space",
-        "\u00ad",  # nothing remains of it
+        "\u00ad",  # SASLprep normalization removes this soft hyphen
         "\u0627\u0628",  # right to left
         "\u0627b²",  # mixed directions are not allowed, so it stays as it is
         "not assigned in 2002: \U0001f600²",
@@ -124,11 +124,11 @@ async def test_a_password_may_have_any_characters(
 ):
     """The login succeeds, and our SCRAM verifier equals the one that the server computes."""
     await create_roles(tls_settings, passwords={PROCESSING: password})
-    server = await Postgres.open(replace(tls_settings, user=PROCESSING, password=password))
+    pool = await Postgres.open(replace(tls_settings, user=PROCESSING, password=password))
     try:
-        await server.check()
+        await pool.check()
     finally:
-        await server.close()
+        await pool.close()
     link = await find_primary(tls_settings, "test", tls_settings.addresses())
     try:
         statement = await link.connection.fetchval(
@@ -151,7 +151,7 @@ async def test_failed_tls_or_login_names_the_server_and_the_reason(
     """The TLS mode `require` encrypts without verifying the server, so it needs no CA."""
     await create_roles(tls_settings, passwords=PASSWORDS)
     unknown_ca = Authority(tmp_path, "stranger").file
-    for wrong, reason in (
+    for invalid_settings, reason in (
         (replace(tls_settings, tls="disable"), "no encryption"),
         (replace(tls_settings, certificate_file=None, key_file=None), "certificate"),
         (
@@ -161,40 +161,40 @@ async def test_failed_tls_or_login_names_the_server_and_the_reason(
         (replace(tls_settings, ca_file=unknown_ca), "certificate verify failed"),
         (replace(tls_settings, database="nowhere"), "does not exist.*cluster prepare"),
     ):
-        server = await Postgres.open(wrong)
+        pool = await Postgres.open(invalid_settings)
         with pytest.raises(Unavailable, match=reason) as raised:
-            await server.check()
+            await pool.check()
         assert tls_settings.hosts[0] in str(raised.value)
-        await server.close()
-    server = await Postgres.open(replace(tls_settings, tls="require", ca_file=None))
-    await server.check()
-    await server.close()
+        await pool.close()
+    pool = await Postgres.open(replace(tls_settings, tls="require", ca_file=None))
+    await pool.check()
+    await pool.close()
 
 
 async def test_a_ca_certificate_without_key_usage_is_explained(
     tls_settings: PostgresSettings, certificates: Path, monkeypatch: pytest.MonkeyPatch
 ):
     """Where Python insists on a key usage, as 3.13 does by default, the error says how to make the CA."""
-    create = ssl.create_default_context
+    create_context = ssl.create_default_context
 
-    def strict(*arguments: Any, **options: Any) -> ssl.SSLContext:
-        context = create(*arguments, **options)
+    def create_strict_context(*arguments: Any, **options: Any) -> ssl.SSLContext:
+        context = create_context(*arguments, **options)
         context.verify_flags |= ssl.VERIFY_X509_STRICT
         return context
 
-    monkeypatch.setattr(ssl, "create_default_context", strict)
-    refused = replace(tls_settings, ca_file=certificates / "authority-without-key-usage.pem")
+    monkeypatch.setattr(ssl, "create_default_context", create_strict_context)
+    invalid_settings = replace(tls_settings, ca_file=certificates / "authority-without-key-usage.pem")
     explanation = "key usage extension.*keyUsage=critical,keyCertSign,cRLSign"
-    server = await Postgres.open(refused)
+    pool = await Postgres.open(invalid_settings)
     with pytest.raises(Unavailable, match=explanation):
-        await server.check()
-    await server.close()
-    [inspected] = await inspect_servers(refused, 10.0)
+        await pool.check()
+    await pool.close()
+    [inspected] = await inspect_servers(invalid_settings, timeout_s=10.0)
     assert re.search(explanation, inspected.error)
 
 
 async def test_only_rules_without_a_safe_password_are_weak(tls_settings: PostgresSettings):
     """An `md5` rule is not weak: the server uses SCRAM if the password is stored as SCRAM, the default."""
-    [server] = await inspect_servers(tls_settings, 10.0)
+    [server] = await inspect_servers(tls_settings, timeout_s=10.0)
     assert server.weak_rules is not None
     assert [rule.rpartition(" ")[2] for rule in server.weak_rules if "192.0.2.0" in rule] == ["password"]

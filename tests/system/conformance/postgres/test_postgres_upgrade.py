@@ -129,7 +129,7 @@ async def test_upgraded_ledger_reads_its_event_registrations_and_head(
         row = await ledger.event(EVENT)
         assert row is not None
         assert row.event.spec.slug == "load-ebe5e2"
-        registrations = await ledger.registrations(Filter(EVENT), -1, 1_000)
+        registrations = await ledger.registrations(Filter(EVENT), after=-1, limit=1_000)
         assert len(registrations) == 150
         assert {registration.status for registration in registrations} <= set(RegistrationStatus)
         head = await ledger.head(3)
@@ -152,7 +152,10 @@ async def test_functions_that_the_last_release_calls_stay(
 
 
 async def test_service_roles_can_see_pending_migrations(old_database: PostgresSettings, kind: str):
-    """`veltrix doctor` examines the schema with a service's role."""
+    """`veltrix doctor` examines the schema with a service's role.
+
+    Its result has the last applied migration and the pending ones.
+    """
     vault = kind == "vault"
     files = sql_files(vault=vault)
     service = replace(old_database, user=REGISTRATION if vault else AUDIT)
@@ -221,10 +224,12 @@ async def test_a_database_from_before_the_release_is_refused(
     old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
     """Migrations from before 0.1.0 were removed, so the error names the version that has them."""
-    released = sql_files(vault=kind == "vault").released
-    earlier = f"{released[0]}0000"
+    released_version = sql_files(vault=kind == "vault").released
+    prerelease_version = f"{released_version[0]}0000"
     await execute(
-        postgres_server, old_database.database, f"UPDATE migrations.versions SET version_num = '{earlier}'"
+        postgres_server,
+        old_database.database,
+        f"UPDATE migrations.versions SET version_num = '{prerelease_version}'",
     )
-    with pytest.raises(Mismatch, match=rf"{earlier}.*version 0\.1\.0.*{released}"):
+    with pytest.raises(Mismatch, match=rf"{prerelease_version}.*version 0\.1\.0.*{released_version}"):
         await migrate(old_database, vault=kind == "vault")

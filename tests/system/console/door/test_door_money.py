@@ -60,7 +60,9 @@ async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
         _, message = await scan(tab, ada)
         await tab.click("Paid in cash: €25.00")
         kind, message = await result_of(tab, message)
-        assert (kind, "Welcome" in message, "Paid in cash: €25.00" in message) == ("yes", True, True)
+        assert kind == "yes"
+        assert "Welcome" in message
+        assert "Paid in cash: €25.00" in message
         await tab.click("Undo")
         kind, message = await result_of(tab, message)
         assert "Payment undone" in message
@@ -75,7 +77,9 @@ async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
             assert await tab.off_screen() == []
             await tab.click("Paid in cash: €25.00")
             kind, message = await result_of(tab, message)
-            assert (kind, "Welcome" in message, name in message) == ("yes", True, True)
+            assert kind == "yes"
+            assert "Welcome" in message
+            assert name in message
             assert "Paid in cash: €25.00" in message
         await tab.offline(False)
         await wait_on_page(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
@@ -128,7 +132,7 @@ async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
 async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmation(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
-        response = await platform.register(event, person("Ada", 2, payment="at_door"))
+        response = await platform.register(event, person("Ada", seats=2, payment="at_door"))
         registration = response.json()["registration"]["id"]
         await open_check_in(tab, platform, url, event)
         await search_guest(tab, "Ada")
@@ -136,15 +140,18 @@ async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmat
         _, message = await result_of(tab)
         await tab.click("Paid in cash: €50.00")
         kind, message = await result_of(tab, message)
-        assert (kind, "Paid, not checked in yet" in message) == ("paid", True)
+        assert kind == "paid"
+        assert "Paid, not checked in yet" in message
         await tab.click("Check in all 2")
         kind, message = await result_of(tab, message)
-        assert (kind, "Welcome" in message) == ("yes", True)
+        assert kind == "yes"
+        assert "Welcome" in message
         await tab.click("Next")
         await search_guest(tab, "Ada")
         await tab.click("Undo cash payment of €50.00")
         kind, message = await result_of(tab, message)
-        assert (kind, "Was this recorded by mistake?" in message) == ("look", True)
+        assert kind == "look"
+        assert "Was this recorded by mistake?" in message
         assert await tab.off_screen() == []
         await tab.click("Yes, undo it")
         kind, message = await result_of(tab, message)
@@ -196,7 +203,8 @@ async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
         await open_check_in(tab, platform, url, event)
         await tab.follow("Box office")
         offered = await tab.run("document.querySelector('form').innerText")
-        assert ("Standard" in offered, "VIP" in offered) == (True, False)
+        assert "Standard" in offered
+        assert "VIP" not in offered
 
 
 async def test_ticket_of_another_event_shows_no_guest_name(tab):
@@ -212,13 +220,14 @@ async def test_ticket_of_another_event_shows_no_guest_name(tab):
         await search_guest(tab, "Ada")
         await tab.run("document.querySelector('[data-part=input]').value = ''")
         _, message = await scan(tab, foreign)
-        assert ("Elsewhere" in message, "Ada" in message) == (True, False)
+        assert "Elsewhere" in message
+        assert "Ada" not in message
 
 
 async def test_amount_due_says_how_many_tickets_it_covers(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
-        response = await platform.register(event, person("Ada", 2, payment="at_door"))
+        response = await platform.register(event, person("Ada", seats=2, payment="at_door"))
         await open_check_in(tab, platform, url, event)
         _, message = await scan(tab, response.json()["registration"]["seats"][0]["ticket"])
         assert "To pay: €50.00 for 2 tickets" in message
@@ -281,7 +290,8 @@ async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(ta
         await tab.leave("location.reload()")
         await wait_on_page(tab, "document.querySelector('[data-door]').dataset.ready")
         _, message = await scan(tab, ada)
-        assert ("Practice" in message, "Welcome, payment due" in message) == (True, True)
+        assert "Practice" in message
+        assert "Welcome, payment due" in message
         await tab.click("Paid in cash: €25.00")
         _, message = await result_of(tab, message)
         _, message = await scan(tab, ada, message)
@@ -329,7 +339,8 @@ async def test_interrupted_response_falls_back_to_offline_check_in(tab):
           };
         })()""")
         kind, message = await scan(tab, ada)
-        assert (kind, "Ada" in message) == ("yes", True)
+        assert kind == "yes"
+        assert "Ada" in message
 
 
 async def test_tap_starts_or_resumes_the_audio_context(tab):

@@ -65,7 +65,9 @@ async def search_and_sell(tab, labels, message):
     await check_page(tab)
     await tab.click(check_in_all)
     kind, message = await result_of(tab, message)
-    assert (kind, "Grace" in message, "75" in message) == ("look", True, True)
+    assert kind == "look"
+    assert "Grace" in message
+    assert "75" in message
     await tab.click(labels["doors"]["undo"])
     kind, message = await result_of(tab, message)
     assert labels["doors"]["undone"] in message
@@ -112,14 +114,14 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
         assert "Ada" not in await tab.run("document.body.innerText"), "no names before a search"
 
         kind, message = await scan(tab, ticket_url(url, event, ada))
-        assert (kind, "Ada" in message, "25" in message) == ("look", True, True)
+        assert kind == "look"
+        assert "Ada" in message
+        assert "25" in message
         await check_page(tab)
         kind, message = await scan(tab, ada, message)
-        assert (kind, labels["doors"]["refused"]["used"]["title"] in message, "Tom" in message) == (
-            "no",
-            True,
-            True,
-        )
+        assert kind == "no"
+        assert labels["doors"]["refused"]["used"]["title"] in message
+        assert "Tom" in message
         kind, message = await scan(tab, "HELLO", message)
         assert labels["doors"]["refused"]["unreadable"]["title"] in message
 
@@ -128,9 +130,11 @@ async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting
 
         await tab.offline(True)
         kind, message = await scan(tab, eve, message)
-        assert (kind, "Eve" in message) == ("look", True)
+        assert kind == "look"
+        assert "Eve" in message
         kind, message = await scan(tab, eve, message)
-        assert (kind, labels["doors"]["refused"]["used"]["title"] in message) == ("no", True)
+        assert kind == "no"
+        assert labels["doors"]["refused"]["used"]["title"] in message
         kind, message = await scan(tab, bob, message)
         await tab.open(f"{url}/door/{event}")  # the page opens without a network, too
         await wait_on_page(tab, "/2/.test(document.querySelector('[data-part=state]').textContent)")
@@ -203,13 +207,16 @@ async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
         await tab.run("document.documentElement.lang = document.body.dataset.locale = 'pl'")
         await tab.run("""document.body.innerHTML = '<form id="form" data-settings="{}"></form>'""")
         checkout = (files("veltrix.site.event") / "assets/checkout_base.js").read_text("utf-8")
-        for source, large in (  # the door formats numbers beforehand, the checkout while filling
+        # The check-in page's `fill` takes formatted numbers, and the checkout's takes raw ones.
+        for source, large_count in (
             ('const { fill } = await import("/console/assets/door_elements.js");', "'10\u00a0002'"),
             (checkout.replace("export ", ""), "10002"),
         ):
-            filled = f"[0, 1, 2, 5, 22, {large}].map((count) => fill({json.dumps(forms)}, {{ count }}))"
-            written = await tab.run(f"(async () => {{ {source} return {filled}; }})()")
-            assert written == ["0 many", "1 one", "2 few", "5 many", "22 few", "10\u00a0002 few"]
+            fill_expression = (
+                f"[0, 1, 2, 5, 22, {large_count}].map((count) => fill({json.dumps(forms)}, {{ count }}))"
+            )
+            rendered = await tab.run(f"(async () => {{ {source} return {fill_expression}; }})()")
+            assert rendered == ["0 many", "1 one", "2 few", "5 many", "22 few", "10\u00a0002 few"]
 
 
 async def test_a_phone_shows_amounts_as_the_server_does(tab):
@@ -238,7 +245,7 @@ async def test_camera_scans_check_tickets_in_online_and_offline(tmp_path):
         event = await platform.open_event()
         codes = await register_tickets(platform, event, "Ada", "Eve")
         pictures = [render_code(segno.make_qr(ticket_url(url, event, code), error="m")) for code in codes]
-        write_video(tmp_path / "film.y4m", pictures, 12)
+        write_video(tmp_path / "film.y4m", pictures, frames=12)
         options = (
             "--use-fake-ui-for-media-stream",
             "--use-fake-device-for-media-stream",

@@ -35,11 +35,11 @@ DECODE_PICTURES = """(async () => {
   return texts;
 })()"""
 SCAN_FROM_CAMERA = """(async () => {
-  let asked = 0;
+  let calls = 0;
   window.BarcodeDetector = class {
     static getSupportedFormats = async () => ["qr_code"];
     async detect() {
-      if (asked++) throw new DOMException("gone", "NotSupportedError");
+      if (calls++) throw new DOMException("gone", "NotSupportedError");
       return [{ rawValue: "read by the browser" }];
     }
   };
@@ -99,13 +99,13 @@ async def test_decoder_reads_as_many_poor_photos_as_zxing_and_none_wrongly(tab):
         read_by_zxing += any(barcode.text == text for barcode in barcodes)
     async with running_console() as (platform, *_), served(platform) as url:
         await tab.open(f"{url}/console/sign-in")
-        read = await read_by_browser(tab, [sample.jpeg for sample in photos])
+        decoded_texts = await read_by_browser(tab, [sample.jpeg for sample in photos])
         without_code = await read_by_browser(
             tab, [png(Image.effect_noise(SIZE, 60)), png(Image.new("L", (3, 2)))]
         )
-    assert {text for text in read if text} <= {sample.text for sample in photos}
+    assert {text for text in decoded_texts if text} <= {sample.text for sample in photos}
     assert (
-        sum(text == sample.text for text, sample in zip(read, photos, strict=True))
+        sum(text == sample.text for text, sample in zip(decoded_texts, photos, strict=True))
         >= read_by_zxing
         > PHOTO_COUNT * 0.8
     )
@@ -149,7 +149,7 @@ async def test_camera_reports_each_ticket_once_although_it_reappears(tmp_path):
     """
     tickets = [f"T1{letter * 23}" for letter in "AB"]
     pictures = [render_code(segno.make_qr(ticket, error="m")) for ticket in tickets]
-    write_video(tmp_path / "film.y4m", pictures, 4)
+    write_video(tmp_path / "film.y4m", pictures, frames=4)
     options = (
         "--use-fake-ui-for-media-stream",
         "--use-fake-device-for-media-stream",

@@ -8,8 +8,8 @@ from veltrix.texts import texts
 
 WAIT_FOR_PREVIEW = """new Promise((done) => {
   const text = () => document.querySelector("#preview .mail-text")?.textContent ?? "";
-  const look = () => text().includes("Dear Grace!") ? done() : requestAnimationFrame(look);
-  look();
+  const poll = () => text().includes("Dear Grace!") ? done() : requestAnimationFrame(poll);
+  poll();
 })"""
 
 

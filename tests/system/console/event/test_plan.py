@@ -10,7 +10,11 @@ from veltrix.adapters.isolation import Processes
 async def test_capacity_prediction_appears_without_a_reload_after_measuring(tab):
     """The fake calibrator's measurement of the server lasts until the test calls `finish`."""
     calibrator = HeldCalibrator()
-    async with served_console(calibrator=calibrator, isolation=Processes(1)) as (platform, url, sign_in_link):
+    async with served_console(calibrator=calibrator, isolation=Processes(max_concurrent=1)) as (
+        platform,
+        url,
+        sign_in_link,
+    ):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 2_000}])
         await tab.emulate(width=320, dark=False, language="en")
         await tab.open(sign_in_link)

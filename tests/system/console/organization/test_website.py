@@ -41,8 +41,8 @@ TYPE_TITLE = f"""{{
 }}"""
 WAIT_FOR_AUTOSAVE = """new Promise((resolve) => {
   const status = document.querySelector("[data-saved]");
-  const look = () => status.textContent ? resolve(status.textContent) : requestAnimationFrame(look);
-  look();
+  const poll = () => status.textContent ? resolve(status.textContent) : requestAnimationFrame(poll);
+  poll();
 })"""
 """JavaScript that returns the status text once the form is saved."""
 

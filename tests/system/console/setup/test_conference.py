@@ -10,11 +10,12 @@ from tests.support.console.in_browser import check_page, served_console
 FIELDS_MAX = 36
 WORDS_MAX = 850
 COUNT_FIELDS_AND_WORDS = """{
-  const top = document.querySelector("dialog:modal") ?? document.body;
-  const fields = [...top.querySelectorAll("input, select, textarea")].filter((one) => one.checkVisibility());
+  const root = document.querySelector("dialog:modal") ?? document.body;
+  const fields = [...root.querySelectorAll("input, select, textarea")]
+    .filter((field) => field.checkVisibility());
   const words = (text) => text.split(/\\s+/).filter((word) => /[\\p{L}\\d]/u.test(word)).length;
-  const closed = fields.flatMap((field) => [...field.options ?? []]).filter((option) => !option.selected);
-  [fields.length, words(top.innerText) - words(closed.map((option) => option.text).join(" "))];
+  const hidden = fields.flatMap((field) => [...field.options ?? []]).filter((option) => !option.selected);
+  [fields.length, words(root.innerText) - words(hidden.map((option) => option.text).join(" "))];
 }"""
 SET_FIELDS = """for (const [name, value] of Object.entries(VALUES)) {
   const field = document.querySelector(`[name$="${name}"]:not([type=hidden])`);
@@ -36,11 +37,11 @@ class Walkthrough:
         self.tab = tab
         self.counts = {}
 
-    async def fill_and_count(self, name, values=None, beside=""):
-        """Fill in the current page and count it, minus the words already counted for the page `beside`."""
+    async def fill_and_count(self, name, values=None, parent_page=""):
+        """Fill in the current page and count it, minus the words already counted for `parent_page`."""
         await self.tab.run(SET_FIELDS.replace("VALUES", json.dumps(values or {})))
         fields, words = await self.tab.run(COUNT_FIELDS_AND_WORDS)
-        self.counts[name] = (fields, words - (self.counts[beside][1] if beside else 0))
+        self.counts[name] = (fields, words - (self.counts[parent_page][1] if parent_page else 0))
         await check_page(self.tab)
 
     async def complete_dialog(self, name, values, button="Save"):
@@ -84,7 +85,7 @@ async def test_a_conference_takes_few_fields_and_words(tab):
             ("Code", "add=c", {".code": "SPEAKER", ".kind": "free", ".only": "regular"}),
         ):
             await tab.open(f"{url}{path}/tickets?{query}")
-            await walkthrough.fill_and_count(name, values, beside="Tickets")
+            await walkthrough.fill_and_count(name, values, parent_page="Tickets")
             await tab.follow("Save")
         await tab.follow("Overview")
         await tab.follow("Open sale")
@@ -96,7 +97,8 @@ async def test_a_conference_takes_few_fields_and_words(tab):
         await tab.open(url + readable_path)
         assert "Free" in await tab.run("document.body.innerText")
         fields, words = map(sum, zip(*walkthrough.counts.values(), strict=True))
-        assert (fields <= FIELDS_MAX, words <= WORDS_MAX) == (True, True), walkthrough.counts
+        assert fields <= FIELDS_MAX, walkthrough.counts
+        assert words <= WORDS_MAX, walkthrough.counts
 
         event = (await platform.organizer.get(path.replace("/console", "/v1"))).json()
         assert (event["status"], event["refund_steps"]) == ("open", [{"hours": 336, "percent": 100}])

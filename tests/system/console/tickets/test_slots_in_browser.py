@@ -70,13 +70,14 @@ async def test_offline_check_in_validates_time_slots(tab):
         registration = (await platform.register(event, visit("Ada", "entry/2", "tour/3"))).json()[
             "registration"
         ]
-        earlier = [item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]  # keys keep their times
+        # Adding earlier slots must not change the time of the booked slot "entry/2".
+        earlier_programme = [item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]
         (
-            await platform.organizer.patch(f"/v1/events/{event}", json={"programme": earlier})
+            await platform.organizer.patch(f"/v1/events/{event}", json={"programme": earlier_programme})
         ).raise_for_status()
-        door = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
+        helper_url = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
         await tab.emulate(width=320, dark=False, language="en")
-        await tab.open(url + door[door.index("/door/") :])
+        await tab.open(url + helper_url[helper_url.index("/door/") :])
         await tab.fill({"Your name": "Tom"})
         await tab.follow("Start")
         await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")

@@ -54,7 +54,8 @@ def test_demo_passes_traces_a_registration_and_prints_a_working_sign_in_link(tmp
     monkeypatch.chdir(tmp_path.parent)
     code = demo.run_demo(console, people=60, directory=tmp_path.relative_to(tmp_path.parent), keep=True)
     text = console.file.getvalue()
-    assert (code, "VERDICT PASS" in text) == (0, True), text
+    assert code == 0, text
+    assert "VERDICT PASS" in text, text
     for words in (
         "Serving",
         "register: confirmed",

@@ -19,12 +19,12 @@ SAMPLE = list({mutant.breaks: mutant for mutant in reversed(QUICK_MUTANTS)}.valu
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Parametrize over the sample, or over all quick mutants with `--full`."""
-    if "planted" in metafunc.fixturenames:
-        planted = QUICK_MUTANTS if metafunc.config.getoption("--full") else SAMPLE
-        metafunc.parametrize("planted", planted, ids=lambda mutant: mutant.name)
+    if "mutant" in metafunc.fixturenames:
+        mutants = QUICK_MUTANTS if metafunc.config.getoption("--full") else SAMPLE
+        metafunc.parametrize("mutant", mutants, ids=lambda mutant: mutant.name)
 
 
 @pytest.mark.timeout(600)  # the search runs in a subprocess, and is slow on some machines
-def test_mutant_violates_the_expected_invariant(planted):
-    search = look_for(planted.name)
+def test_mutant_violates_the_expected_invariant(mutant):
+    search = look_for(mutant.name)
     assert search.passed, f"not found in {search.runs} runs; other invariants violated: {search.others}"

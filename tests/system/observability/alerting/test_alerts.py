@@ -112,12 +112,16 @@ def test_no_alert_fires_on_a_healthy_platform(promtool: Path, tmp_path: Path):
 def test_every_alert_has_a_case_in_which_it_fires():
     """Of the alerts with several time windows, only one is required to have a case for every window."""
     fired = {
-        (case.alert, fires.labels["severity"], fires.labels.get("window", ""))
+        (case.alert, firing.labels["severity"], firing.labels.get("window", ""))
         for case in ALL_CASES
-        for fires in case.fires
+        for firing in case.fires
     }
     shipped = {(alert.name, alert.severity.value, alert.labels.get("window", "")) for alert in alerts()}
-    exempt_windows = {name for name in shipped if name[2] and name[0] != "VeltrixAcceptedBudgetBurns"}
+    exempt_windows = {
+        (name, severity, window)
+        for name, severity, window in shipped
+        if window and name != "VeltrixAcceptedBudgetBurns"
+    }
     assert shipped - exempt_windows - fired == set()
     assert {name for name, *_ in shipped} == {name for name, *_ in fired}
 
@@ -148,7 +152,7 @@ def rising_series(metric: Metric) -> dict[str, str]:
     labels += "".join(f', {label}="something"' for label in metric.labels if f"{label}=" not in labels)
     if metric.type is Type.HISTOGRAM:
         buckets = {f'{metric.name}_bucket{{{labels}, le="{le}"}}': rising(10) for le in ("1.0", "+Inf")}
-        return buckets | {f"{metric.name}_{end}{{{labels}}}": rising(10) for end in ("sum", "count")}
+        return buckets | {f"{metric.name}_{suffix}{{{labels}}}": rising(10) for suffix in ("sum", "count")}
     return {f"{metric.exposed}{{{labels}}}": rising(10)}
 
 
@@ -156,7 +160,7 @@ def test_dashboard_queries_that_may_be_empty_return_data_when_metrics_rise(promt
     series = {"up{" + process_labels("processing") + "}": flat(0)}  # an alert fires
     for metric in CATALOGUE:
         series |= rising_series(metric)
-    exprs = [query.expr for query in queries(60) if query.may_be_empty]
+    exprs = [query.expr for query in queries(rate_interval_s=60) if query.may_be_empty]
     assert len(exprs) > 5
     document = {
         "rule_files": [str(RULES)],

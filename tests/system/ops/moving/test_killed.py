@@ -113,24 +113,24 @@ def test_a_restore_killed_anywhere_is_completed(home: Path, full: bool) -> None:
         ["backup", str(home / "later"), "--data", str(data)],
         ["restore", "--new-keys", "--data", str(data)],
     ]
-    for turn, number in enumerate(kill_points(uninterrupted.changes, full=full)):
+    for attempt, change_number in enumerate(kill_points(uninterrupted.changes, full=full)):
         shutil.rmtree(data)
-        assert veltrix(home, *original_command, die_at=number).code == KILLED
-        follow_suggestions(home, next_commands[turn % len(next_commands)], original_command)
-        assert restorable_content(data, source) == original, f"killed before change {number}"
+        assert veltrix(home, *original_command, die_at=change_number).code == KILLED
+        follow_suggestions(home, next_commands[attempt % len(next_commands)], original_command)
+        assert restorable_content(data, source) == original, f"killed before change {change_number}"
         assert not (data / "restoring").exists()
 
 
 def test_a_first_start_killed_anywhere_is_completed_by_the_next(tmp_path: Path, full: bool) -> None:
     data = tmp_path / "data"
-    start = ["serve", "--data", str(data)]
-    uninterrupted = veltrix(tmp_path, *start)
+    serve_command = ["serve", "--data", str(data)]
+    uninterrupted = veltrix(tmp_path, *serve_command)
     assert uninterrupted.code == 0, uninterrupted.said
-    for number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
+    for change_number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
         shutil.rmtree(data)
-        assert veltrix(tmp_path, *start, die_at=number).code == KILLED
-        retry = veltrix(tmp_path, *start)
-        assert retry.code == 0, f"killed before change {number}: {retry.said}"
+        assert veltrix(tmp_path, *serve_command, die_at=change_number).code == KILLED
+        retry = veltrix(tmp_path, *serve_command)
+        assert retry.code == 0, f"killed before change {change_number}: {retry.said}"
 
 
 @pytest.mark.alike
@@ -142,22 +142,22 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     settings = tmp_path / "veltrix.toml"
     beacon = f'test_beacon_key = "{key}"' if (key := release.beacon_key("embedded")) else ""
     settings.write_text(f"[http]\nprocesses = 0\n[log]\npartitions = 2\n[draws]\n{beacon}\n")
-    stored, data = tmp_path / "stored", tmp_path / "data"
-    stored.mkdir()
-    release.unpack_embedded(stored)
-    start = ["serve", "--data", str(data), "--config", str(settings)]
-    shutil.copytree(stored, data)
-    uninterrupted = veltrix(tmp_path, *start)
+    released_data, data = tmp_path / "stored", tmp_path / "data"
+    released_data.mkdir()
+    release.unpack_embedded(released_data)
+    serve_command = ["serve", "--data", str(data), "--config", str(settings)]
+    shutil.copytree(released_data, data)
+    uninterrupted = veltrix(tmp_path, *serve_command)
     assert uninterrupted.code == 0, uninterrupted.said
     upgraded = dumps(data)
-    assert upgraded != dumps(stored)
-    for number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
+    assert upgraded != dumps(released_data)
+    for change_number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
         shutil.rmtree(data)
-        shutil.copytree(stored, data)
-        assert veltrix(tmp_path, *start, die_at=number).code == KILLED
-        retry = veltrix(tmp_path, *start)
-        assert retry.code == 0, f"killed before change {number}: {retry.said}"
-        assert dumps(data) == upgraded, f"killed before change {number}"
+        shutil.copytree(released_data, data)
+        assert veltrix(tmp_path, *serve_command, die_at=change_number).code == KILLED
+        retry = veltrix(tmp_path, *serve_command)
+        assert retry.code == 0, f"killed before change {change_number}: {retry.said}"
+        assert dumps(data) == upgraded, f"killed before change {change_number}"
     audited = veltrix(tmp_path, "audit", "--data", data, "--config", settings)
     assert audited.code == 0, audited.said
 
@@ -170,17 +170,15 @@ def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: P
     data, backups, keys = home / "data", tmp_path / "backups", tmp_path / "keys"
     original_command = ["backup", str(backups), "--keys", str(keys), "--keep", "1", "--data", str(data)]
     assert veltrix(home, *original_command).code == 0
-    (before,) = backups.iterdir()
+    (first_backup,) = backups.iterdir()
     uninterrupted = veltrix(home, *original_command)  # also removes an old one
-    assert (uninterrupted.code, "Removed 1 older" in uninterrupted.said, before.exists()) == (
-        0,
-        True,
-        False,
-    ), uninterrupted.said
-    for number in kill_points(uninterrupted.changes, full=full):
-        assert veltrix(home, *original_command, die_at=number).code == KILLED
+    assert uninterrupted.code == 0, uninterrupted.said
+    assert "Removed 1 older" in uninterrupted.said, uninterrupted.said
+    assert not first_backup.exists(), uninterrupted.said
+    for change_number in kill_points(uninterrupted.changes, full=full):
+        assert veltrix(home, *original_command, die_at=change_number).code == KILLED
         complete = [backup for backup in backups.iterdir() if backup.suffix != ".incomplete"]
-        assert complete, f"killed before change {number}: no backup is left"
+        assert complete, f"killed before change {change_number}: no backup is left"
         for backup in complete:
             assert (backup / "backup.json").exists()
             assert {file.name for file in (keys / backup.name).iterdir()} >= {"vault.db", "master.key"}
@@ -188,11 +186,11 @@ def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: P
     (keys / leftover.name).mkdir()
     leftover.mkdir()
     (leftover / "ledger.db").touch()
-    only_keys = backups / "2020-01-02T00-00-00Z"  # of a backup that is elsewhere
+    only_keys = backups / "2020-01-02T00-00-00Z"  # the keys of a backup stored elsewhere
     only_keys.mkdir()
     (only_keys / "vault.db").touch()
     assert veltrix(home, *original_command).code == 0
-    (last,) = [backup.name for backup in backups.iterdir() if backup != only_keys]
-    assert [backup.name for backup in keys.iterdir()] == [last]
-    assert last > leftover.name
+    (newest_name,) = [backup.name for backup in backups.iterdir() if backup != only_keys]
+    assert [backup.name for backup in keys.iterdir()] == [newest_name]
+    assert newest_name > leftover.name
     assert only_keys.exists()

@@ -33,12 +33,14 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
         command = ("move", "--data", data.path, "--config", cluster.file)
         return await asyncio.to_thread(lambda: veltrix(tmp_path, *command, die_at=die_at))
 
-    number = 0
+    change_number = 0
     while True:  # each move goes on where the last one was killed
-        number += 1 if full else random.Random(number).randint(20, 60)
-        result = await move(number)
+        change_number += 1 if full else random.Random(change_number).randint(20, 60)
+        result = await move(change_number)
         source_usable, target_usable = data.moved is None, await _usable(cluster)
-        assert not (source_usable and target_usable), f"killed before change {number}: both can be used"
+        assert not (source_usable and target_usable), (
+            f"killed before change {change_number}: both can be used"
+        )
         if result.code != KILLED:
             break
         if not source_usable and not target_usable:
@@ -47,4 +49,5 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
     assert result.code == 0, result.said
     assert (source_usable, target_usable) == (False, True)
     repeated = await move()
-    assert (repeated.code, "was moved into this cluster before" in repeated.said) == (0, True), repeated.said
+    assert repeated.code == 0, repeated.said
+    assert "was moved into this cluster before" in repeated.said, repeated.said

@@ -66,7 +66,7 @@ def _client(url: str, key: str = "") -> httpx.AsyncClient:
 async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
     platform: ServerProcess, cluster: Cluster
 ) -> None:
-    key, event, orders, rows = await _populate_and_stop(platform)
+    key, event, orders, export_before = await _populate_and_stop(platform)
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
     report = json.loads(out)
@@ -75,26 +75,27 @@ async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
     await cluster.run("processing")
     url = await cluster.run("registration")
     async with _client(url) as http:
-        for number, before in orders.items():
+        for number, original in orders.items():
             if number != 2:  # person 2 was erased
                 replayed = await _register(http, event, number)
-                assert replayed["link"] == before["link"]
-                assert replayed["registration"]["id"] == before["registration"]["id"]
-                assert replayed["decision"] == before["decision"]
-                seats = [seat.get("ticket") for seat in replayed["registration"]["seats"]]
-                assert seats == [seat.get("ticket") for seat in before["registration"]["seats"]]
+                assert replayed["link"] == original["link"]
+                assert replayed["registration"]["id"] == original["registration"]["id"]
+                assert replayed["decision"] == original["decision"]
+                ticket_codes = [ticket.get("ticket") for ticket in replayed["registration"]["seats"]]
+                assert ticket_codes == [ticket.get("ticket") for ticket in original["registration"]["seats"]]
         erased = (await http.get(f"/v1/registrations/{orders[2]['link']}")).json()
         assert erased["contact"] is None
-        last = await _register(http, event, 50)
-        assert last["registration"]["status"] == "waitlisted"
-        generation, offset = last["registration"]["arrival"].split(".")
-        assert (generation, int(offset) > 10) == ("0", True)
+        new_order = await _register(http, event, 50)
+        assert new_order["registration"]["status"] == "waitlisted"
+        generation, offset = new_order["registration"]["arrival"].split(".")
+        assert generation == "0"
+        assert int(offset) > 10
     async with _client(url, key) as client:
         export = await client.get(
             f"/v1/events/{event}/export", params={"by": "registration", "format": "ndjson"}
         )
-        after = [json.loads(line) for line in export.text.splitlines() if line]
-        assert json.dumps(after[:-1]) == rows
+        rows_after = [json.loads(line) for line in export.text.splitlines() if line]
+        assert json.dumps(rows_after[:-1]) == export_before
     await cluster.stop()
     code, out, err = await cluster.veltrix("audit", "--json")
     assert code == 0, out + err
@@ -117,23 +118,23 @@ async def test_uploaded_files_move(platform: ServerProcess, cluster: Cluster) ->
     content = PDF.ljust(limits.ANSWER_FILE_MAX_BYTES)
     event = await platform.open_event(await platform.key(), **CAMP)
 
-    async def order(http: httpx.AsyncClient) -> str:
+    async def order_with_file(http: httpx.AsyncClient) -> str:
         file = (await http.post(f"/v1/events/{event}/answer-files", content=content)).json()
         body = family(child(consent=file["answer"]))
         created = (
             await http.post(f"/v1/events/{event}/registrations", json=body, headers={"prefer": "wait=20"})
         ).json()
-        seat = created["registration"]["seats"][0]["number"]
-        return f"/v1/registrations/{created['link']}/answer-file?question=consent&seat={seat}"
+        ticket_number = created["registration"]["seats"][0]["number"]
+        return f"/v1/registrations/{created['link']}/answer-file?question=consent&seat={ticket_number}"
 
     async with platform.public() as http:
-        moved = await order(http)
+        moved_file_path = await order_with_file(http)
     assert await platform.stop() == 0
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
     await cluster.run("processing")
     async with _client(await cluster.run("registration")) as http:
-        for path in moved, await order(http):
+        for path in moved_file_path, await order_with_file(http):
             assert (await http.get(path)).content == content
 
 
@@ -176,7 +177,9 @@ async def test_the_log_is_the_same_record_by_record(platform: ServerProcess, clu
     target_log = await KafkaLog.open(settings, write=False)
     try:
         _, end = await source_log.bounds(0)
-        assert await target_log.read(0, 0, 1_000, 5) == await source_log.read(0, 0, 1_000, 0)
+        assert await target_log.read(
+            partition=0, offset=0, max_records=1_000, wait_s=5
+        ) == await source_log.read(partition=0, offset=0, max_records=1_000, wait_s=0)
         assert (await target_log.bounds(0), await target_log.bounds(1)) == ((0, end), (0, 0))
         assert end > 10
     finally:
@@ -215,17 +218,23 @@ async def test_move_refuses_a_running_or_missing_source_and_an_unsuitable_target
     platform: ServerProcess, cluster: Cluster, tmp_path: Path
 ) -> None:
     code, _, err = await cluster.veltrix("move", "--data", str(platform.directory))
-    assert (code, "in use by process" in err) == (3, True), err
+    assert code == 3, err
+    assert "in use by process" in err, err
     await platform.stop()
     code, _, err = await cluster.veltrix("move", "--data", str(tmp_path / "nothing"))
-    assert (code, "is not a complete deployment" in err) == (3, True), err
+    assert code == 3, err
+    assert "is not a complete deployment" in err, err
     await cluster.run("processing")
     code, _, err = await cluster.veltrix("move", "--data", str(platform.directory))
-    assert (code, "stop them first" in err) == (3, True), err
+    assert code == 3, err
+    assert "stop them first" in err, err
     await cluster.stop()
     code, _, err = await cluster.veltrix("key", "create", "--organizer", "acme")
     assert code == 0, err
     code, _, err = await cluster.veltrix("move", "--data", str(platform.directory))
-    assert (code, "the cluster is not empty: " in err, "api_keys" in err) == (3, True, True), err
+    assert code == 3, err
+    assert "the cluster is not empty: " in err, err
+    assert "api_keys" in err, err
     code, out = await platform.run("move", "--data", str(platform.directory))
-    assert (code, "no cluster is configured" in out) == (2, True), out
+    assert code == 2, out
+    assert "no cluster is configured" in out, out

@@ -76,16 +76,22 @@ class EngineClients:
 
     async def append_command(self, body: Command, event: str = "", name: str = "") -> int:
         """Append a command to partition 0; returns its offset."""
-        identity = command_id([name or f"{id(self)}/{self.command_count}", str(self.command_count)])
+        envelope_id = command_id([name or f"{id(self)}/{self.command_count}", str(self.command_count)])
         self.command_count += 1
         now_ms = SystemClock().now_ms()
-        envelope = Envelope(identity, ORGANIZER, event, body, Actor.ORGANIZER, now_ms, "f")
+        envelope = Envelope(envelope_id, ORGANIZER, event, body, Actor.ORGANIZER, now_ms, "f")
         if isinstance(body, Register):
             keys = await (await self.vault("veltrix_registration")).keys([key_id := body.box.key_id])
-            box = encrypt_person(
-                Person(body.person, "", "en"), keys[key_id], bytes(12), event, identity, key_id, 1
+            payload = encrypt_person(
+                Person(body.person, "", "en"),
+                key=keys[key_id],
+                nonce=bytes(12),
+                event=event,
+                command=envelope_id,
+                key_id=key_id,
+                form_version=1,
             )
-            envelope = replace(envelope, body=replace(body, box=box))
+            envelope = replace(envelope, body=replace(body, box=payload))
         return (await self.log.append(0, Record(encode_command(envelope)))).offset
 
     async def register(self, event: str, person: str) -> str:
@@ -214,18 +220,18 @@ async def test_restore_replays_the_decisions_that_an_older_ledger_lacks(cluster:
 
     `veltrix restore` reproduces both facts exactly, and holds back their mails, which may have been sent.
     """
-    name = cluster.config.postgres.database
+    database = cluster.config.postgres.database
     async with connect_engines(cluster) as clients:
         event = await clients.event("a")
         await clients.register(event, "anna")
         assert await clients.decide() == {}
-    await _copy_database(cluster, name, f"{name}_backup")
+    await _copy_database(cluster, database, f"{database}_backup")
     async with connect_engines(cluster) as clients:
         for person in ("berta", "carla"):
             await clients.register(event, person)
         assert await clients.decide() == {}
         facts = await _rows(cluster)
-    await _copy_database(cluster, f"{name}_backup", name)
+    await _copy_database(cluster, f"{database}_backup", database)
     await prepare(cluster.config, {})
     assert len(await _rows(cluster)) == len(facts) - 2
     async with connect_engines(cluster) as clients:
@@ -239,25 +245,42 @@ async def test_restore_replays_the_decisions_that_an_older_ledger_lacks(cluster:
     assert (report.passed, report.audit, report.decided) == (True, "PASS", {0: 2, 1: 0}), report
     assert report.compared == 2
     restored = await _rows(cluster)
-    assert [row for row in restored if row in facts] == facts, "the restore's own facts follow"
+    assert [row for row in restored if row in facts] == facts, "every original fact must be reproduced"
     async with connect_engines(cluster) as clients:
         postgres = await open_postgres(cluster.config, "test", "veltrix_notification", clients.stack)
         notices = PostgresNotices(postgres)
-        last = len(facts)
+        last_seq = len(facts)
         pending_notices = [
-            Notice(f"ntc_{seq}", "o", event, 0, seq, "k", "r", f"p{seq}", "email", "key", 1, "")
-            for seq in (last, last + 1)
+            Notice(
+                id=f"ntc_{seq}",
+                organizer="o",
+                event=event,
+                partition=0,
+                seq=seq,
+                kind="k",
+                registration="r",
+                recipient=f"p{seq}",
+                channel="email",
+                key_id="key",
+                created_ms=1,
+                trace="",
+            )
+            for seq in (last_seq, last_seq + 1)
         ]
-        await notices.record(0, 0, last + 1, Planned(pending_notices))
-        assert [claim.notice.seq for claim in await notices.claim(10**15, 9, 1_000)] == [last + 1]
+        await notices.record(
+            partition=0, after_seq=0, upto_seq=last_seq + 1, planned=Planned(pending_notices)
+        )
+        assert [
+            claim.notice.seq for claim in await notices.claim(now_ms=10**15, limit=9, lease_ms=1_000)
+        ] == [last_seq + 1]
         assert await clients.decide() == {}
-    assert await held_notices(cluster.config, None) == 1
-    assert await held_notices(cluster.config, True) == 1
-    await _execute_as_superuser(cluster, f"DROP DATABASE {name}_backup")
+    assert await held_notices(cluster.config, send=None) == 1
+    assert await held_notices(cluster.config, send=True) == 1
+    await _execute_as_superuser(cluster, f"DROP DATABASE {database}_backup")
 
 
 async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_again(cluster: Cluster) -> None:
-    vault = cluster.config.postgres.vault_database
+    vault_database = cluster.config.postgres.vault_database
     async with connect_engines(cluster) as clients:
         event = await clients.event("v")
         anna_key_id, berta_key_id = (
@@ -265,27 +288,33 @@ async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_aga
             await clients.register(event, "berta"),
         )
         assert await clients.decide() == {}
-    await _copy_database(cluster, vault, f"{vault}_backup")
+    await _copy_database(cluster, vault_database, f"{vault_database}_backup")
     async with connect_engines(cluster) as clients:
         await clients.append_command(ErasePerson("anna"), event)
         assert await clients.decide() == {}
-        keys = await clients.vault("veltrix_registration")
-        assert list(await keys.keys([anna_key_id, berta_key_id])) == [berta_key_id]
-        await require_erased_keys_destroyed(await clients.ledger("veltrix_registration"), keys, 2)
-    await _copy_database(cluster, f"{vault}_backup", vault)
+        vault_client = await clients.vault("veltrix_registration")
+        assert list(await vault_client.keys([anna_key_id, berta_key_id])) == [berta_key_id]
+        await require_erased_keys_destroyed(
+            await clients.ledger("veltrix_registration"), vault_client, partitions=2
+        )
+    await _copy_database(cluster, f"{vault_database}_backup", vault_database)
     await prepare(cluster.config, {})
     async with connect_engines(cluster) as clients:
-        keys = await clients.vault("veltrix_registration")
-        assert len(await keys.keys([anna_key_id, berta_key_id])) == 2
+        vault_client = await clients.vault("veltrix_registration")
+        assert len(await vault_client.keys([anna_key_id, berta_key_id])) == 2
         with pytest.raises(Mismatch, match="veltrix restore"):
-            await require_erased_keys_destroyed(await clients.ledger("veltrix_registration"), keys, 2)
+            await require_erased_keys_destroyed(
+                await clients.ledger("veltrix_registration"), vault_client, partitions=2
+            )
     report = await restore(cluster.config, _ignore_progress)
     assert (report.passed, report.erasures) == (True, 1)
     async with connect_engines(cluster) as clients:
-        keys = await clients.vault("veltrix_registration")
-        assert list(await keys.keys([anna_key_id, berta_key_id])) == [berta_key_id]
-        await require_erased_keys_destroyed(await clients.ledger("veltrix_notification"), keys, 2)
-    await _execute_as_superuser(cluster, f"DROP DATABASE {vault}_backup")
+        vault_client = await clients.vault("veltrix_registration")
+        assert list(await vault_client.keys([anna_key_id, berta_key_id])) == [berta_key_id]
+        await require_erased_keys_destroyed(
+            await clients.ledger("veltrix_notification"), vault_client, partitions=2
+        )
+    await _execute_as_superuser(cluster, f"DROP DATABASE {vault_database}_backup")
 
 
 async def test_recreated_topic_is_refused_until_adopted_as_a_new_log_generation(
@@ -341,9 +370,9 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
             start = etcd_engine.start_command(engine_tools, member, [member], "restored")
             with running(start, directory / "log") as server:
                 server.wait_until(lambda: answers_http(f"http://{member.address}/health"), "etcd")
-                restored: Any = replace(cluster.config.etcd, endpoints=(member.address,))
-                older = replace(cluster, config=replace(cluster.config, etcd=restored))
-                async with connect_engines(older) as restored_clients:
+                restored_etcd: Any = replace(cluster.config.etcd, endpoints=(member.address,))
+                restored_cluster = replace(cluster, config=replace(cluster.config, etcd=restored_etcd))
+                async with connect_engines(restored_cluster) as restored_clients:
                     await restored_clients.append_command(OpenEvent(), "evt_nobody")
                     failure = (await restored_clients.decide())[0]
                     assert "veltrix cluster epoch raise --to 2" in failure
@@ -373,7 +402,7 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
     lost_since = datetime.now(UTC)
     async with _serving(cluster, key) as (url, organizer):
         newer_event = await open_event(url, key, "newer")
-        lost = await register(url, event, [3]) + await register(url, newer_event, [4])
+        lost_orders = await register(url, event, [3]) + await register(url, newer_event, [4])
         for email in ("greta@example.org", "person1@example.org"):
             (await organizer.post(f"/v1/events/{event}/erasures", json={"email": email})).raise_for_status()
     for name in databases:
@@ -384,14 +413,19 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
     report = json.loads(out)
     assert (report["verdict"], report["lost_period"]["repeat"]) == ("OPEN", ["revocations"])
     assert datetime.fromisoformat(report["lost_period"]["since"]) <= lost_since
-    named = {item["details"]["registration"] or item["details"]["event"] for item in report["open_items"]}
-    assert named == {newer_event, *(response.json()["registration"]["id"] for response in lost)}
+    reported_ids = {
+        item["details"]["registration"] or item["details"]["event"] for item in report["open_items"]
+    }
+    assert reported_ids == {newer_event, *(response.json()["registration"]["id"] for response in lost_orders)}
     code, out, _ = await cluster.veltrix("restore", "--check")
-    assert (code, out.count("cannot decrypt"), "PASS" in out) == (1, 2, False), out
+    assert code == 1, out
+    assert out.count("cannot decrypt") == 2, out
+    assert "PASS" not in out, out
     async with _serving(cluster, key) as (url, organizer):
         assert "greta@" not in (await organizer.get(invitations)).raise_for_status().text
         people = (await organizer.get(f"/v1/events/{event}/registrations")).text
-        assert ("person1@" in people, "person2@" in people) == (False, True)
+        assert "person1@" not in people
+        assert "person2@" in people
         assert (await register(url, newer_event, [5]))[0].status_code == 201
 
 
@@ -400,15 +434,17 @@ async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster
     """After the replay, a second run could no longer find out whose records to delete."""
     database, key = cluster.config.postgres.database, await cluster.key()
     async with _serving(cluster, key) as (url, organizer):
-        event = f"/v1/events/{await open_event(url, key)}"
-        await organizer.post(f"{event}/invitations", json={"addresses": "greta@example.org"})
-        await _until_listed(organizer, f"{event}/invitations", "greta@")
+        event_path = f"/v1/events/{await open_event(url, key)}"
+        await organizer.post(f"{event_path}/invitations", json={"addresses": "greta@example.org"})
+        await _until_listed(organizer, f"{event_path}/invitations", "greta@")
         await _until_listed(organizer, "/v1/jobs", '"status":"done"')
     databases = database, cluster.config.postgres.vault_database
     for name in databases:
         await _copy_database(cluster, name, f"{name}_backup")
     async with _serving(cluster, key) as (_, organizer):
-        (await organizer.post(f"{event}/erasures", json={"email": "greta@example.org"})).raise_for_status()
+        (
+            await organizer.post(f"{event_path}/erasures", json={"email": "greta@example.org"})
+        ).raise_for_status()
     for name in databases:
         await _copy_database(cluster, f"{name}_backup", name)
         await _execute_as_superuser(cluster, f"DROP DATABASE {name}_backup")
@@ -421,7 +457,7 @@ async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster
         await restore(cluster.config, interrupt_after_the_replay)
     assert (await cluster.veltrix("restore"))[0] == 0
     async with _serving(cluster, key) as (_, organizer):
-        assert "greta@" not in (await organizer.get(f"{event}/invitations")).raise_for_status().text
+        assert "greta@" not in (await organizer.get(f"{event_path}/invitations")).raise_for_status().text
 
 
 @pytest.mark.timeout(600)
@@ -433,24 +469,28 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
     async with _serving(cluster, key) as (url, organizer):
         event = await open_event(url, key)
-        seats = [{"category": "std", "attendee": {"name": "Greta", "email": "greta@example.org"}}]
-        body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats}
-        people = f"/v1/events/{event}/registrations"
-        (await organizer.post(people, json=body, headers={"idempotency-key": "a" * 32})).raise_for_status()
+        tickets = [{"category": "std", "attendee": {"name": "Greta", "email": "greta@example.org"}}]
+        body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": tickets}
+        registrations_path = f"/v1/events/{event}/registrations"
+        (
+            await organizer.post(registrations_path, json=body, headers={"idempotency-key": "a" * 32})
+        ).raise_for_status()
     async with connect_engines(cluster) as clients:
         await _empty_etcd(clients.etcd)
     await _delete_topics(kafka_broker, topics.commands, topics.facts, topics.replies)
     await prepare(cluster.config, {})
     code, out, err = await cluster.veltrix("restore", "--new-log")
-    assert (code, "repeat their erasures and revocations from 2" in out) == (0, True), out + err
+    assert code == 0, out + err
+    assert "repeat their erasures and revocations from 2" in out, out + err
     async with _serving(cluster, key) as (url, organizer):
         assert (await register(url, event, [1]))[0].status_code == 201
-        await _until_listed(organizer, people, "Greta")
+        await _until_listed(organizer, registrations_path, "Greta")
         await organizer.post(f"/v1/events/{event}/erasures", json={"email": "greta@example.org"})
-        await _until_listed(organizer, people, "Greta", listed=False)
+        await _until_listed(organizer, registrations_path, "Greta", listed=False)
     assert await cluster.sql("SELECT DISTINCT epoch, rules_version FROM ledger.partitions") == [(6, 12)]
     code, out, err = await cluster.veltrix("audit")
-    assert (code, "checkpoint" in out) == (0, True), out + err
+    assert code == 0, out + err
+    assert "checkpoint" in out, out + err
 
 
 async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
@@ -461,24 +501,24 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
     async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
         event = await clients.event("e")
-        in_etcd, pinned = (
+        etcd_settings, pinned_settings = (
             EtcdClusterSettings(clients.etcd),
             SettingsDocument(version=1, values={"processing.rules_version": 12}),
         )
-        await in_etcd.set(pinned)
+        await etcd_settings.set(pinned_settings)
         postgres = await open_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
         async with (
             aclosing(SavedSettings(clients.etcd, postgres).watch()) as changes,
             asyncio.timeout(WAIT_S),
         ):
-            assert await anext(changes) == pinned
+            assert await anext(changes) == pinned_settings
             next_change = asyncio.ensure_future(anext(changes))
             while not await cluster.sql("SELECT FROM ledger.settings"):  # noqa: ASYNC110 - no signal
                 await asyncio.sleep(0.05)
             await _empty_etcd(clients.etcd)
-            while await in_etcd.history() != [pinned]:  # noqa: ASYNC110 - the watch is under test
+            while await etcd_settings.history() != [pinned_settings]:  # noqa: ASYNC110 - the watch is under test
                 await asyncio.sleep(0.05)
-            await in_etcd.set(SettingsDocument(2))
+            await etcd_settings.set(SettingsDocument(2))
             assert (await next_change).version == 2
     assert json.loads((await cluster.veltrix("cluster", "epoch", "raise", "--json"))[1]) == {"epoch": 6}
     async with connect_engines(cluster) as clients:

@@ -34,8 +34,8 @@ async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
     registration, key = await create_invoiced_order(platform)
     [invoice] = registration.invoices
     _, output = await platform.run("backup", str(tmp_path / "backups"), "--json")
-    recover = "vault", "recover", "--from", json.loads(output)["directory"]
-    assert (await platform.run(*recover))[0] > 1
+    recover_command = "vault", "recover", "--from", json.loads(output)["directory"]
+    assert (await platform.run(*recover_command))[0] > 1
     assert (await platform.run("vault", "recover", "--from", str(tmp_path / "backups")))[0] == 2
     await platform.stop()
     vault = await SqliteVault.open(platform.directory / "vault.db")
@@ -45,7 +45,7 @@ async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
     assert code == 1 and "PASS" not in output and "1 unreadable" in output
     code, output = await platform.run("vault", "check")
     assert code == 1 and f"order {invoice.order}, {registration.id}: cannot decrypt PARTY-0001" in output
-    code, output = await platform.run(*recover)
+    code, output = await platform.run(*recover_command)
     assert code == 0 and "Recovered 1 invoice key(s)" in output
     await platform.start()
     async with platform.organizer(key) as client:
@@ -63,8 +63,8 @@ async def test_an_invoice_but_no_person_is_recovered_in_a_cluster(platform, clus
     vault = cluster.config.postgres.vault_database
     await cluster.sql(f"CREATE DATABASE {vault}_old TEMPLATE {vault}")
     try:
-        for box in (registration.box, registration.invoices[0].box):
-            key_id = UUID(box.key_id.removeprefix("key_"))
+        for payload in (registration.box, registration.invoices[0].box):
+            key_id = UUID(payload.key_id.removeprefix("key_"))
             await cluster.sql(f"DELETE FROM vault.keys WHERE id = '{key_id}'", vault=True)
         code, output, _ = await cluster.veltrix("audit", "--json")
         assert (code, len(json.loads(output)["vault"]["losses"])) == (1, 2)

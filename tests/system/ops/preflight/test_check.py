@@ -30,7 +30,9 @@ async def test_single_machine_is_fit_for_production_only_with_a_recent_backup(tm
             **(LOOPBACK | no_engines | local_settings | {"http_trusted_proxies": "127.0.0.1/32"})
         )
         assert codes((await examine(loaded)).findings) >= {"no_backup"}
-        report = await back_up(loaded.config, tmp_path / "backups", None, None, lambda *_: None)
+        report = await back_up(
+            loaded.config, tmp_path / "backups", keys=None, keep=None, step=lambda *_: None
+        )
         verdict = await examine(loaded)
         assert verdict.good, verdict.findings
         os.utime(tmp_path / "data" / LATEST_BACKUP, (0, 0))

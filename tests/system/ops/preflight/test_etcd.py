@@ -91,7 +91,7 @@ async def test_etcd_with_tls_is_inspected_only_with_a_client_certificate(engine_
     extra = ["--client-cert-auth", f"--trusted-ca-file={authority.file}"]
     extra += [f"--cert-file={certificate}", f"--key-file={key}"]
     try:
-        with etcd_cluster(engine_tools, 1, extra) as cluster:
+        with etcd_cluster(engine_tools, size=1, extra=extra) as cluster:
             cluster.processes[0].wait_until(lambda: listens("127.0.0.1", cluster.members[0].port), "etcd")
             ca_settings = {"etcd_ca_file": str(authority.file)}
             client_settings = {"etcd_certificate_file": str(client), "etcd_key_file": str(client_key)}

@@ -84,12 +84,14 @@ async def test_missing_topics_are_reported_with_the_prepare_command(kafka_broker
 async def test_unsafe_command_topic_setting_is_reported_with_its_value(kafka_broker, setting, value, code):
     config = local_config(kafka_broker, kafka_topic_prefix=f"odd-{code}-{len(value)}")
     settings = kafka_settings(config, "veltrix-test")
-    wanted = wanted_settings(settings, 1)[settings.commands] | {setting: value}
+    unsafe_config = wanted_settings(settings, min_insync=1)[settings.commands] | {setting: value}
     admin = Admin(settings)
-    counts = {settings.commands: 3, settings.facts: 3, settings.replies: 2}
-    for name, topic_config in (wanted_settings(settings, 1) | {settings.commands: wanted}).items():
-        await admin.create(name, counts[name], 1, topic_config)
-    await admin.wait_for_leaders(counts)
+    partition_counts = {settings.commands: 3, settings.facts: 3, settings.replies: 2}
+    for name, topic_config in (
+        wanted_settings(settings, min_insync=1) | {settings.commands: unsafe_config}
+    ).items():
+        await admin.create(name, partitions=partition_counts[name], replication=1, config=topic_config)
+    await admin.wait_for_leaders(partition_counts)
     findings = await findings_for(config)
     assert codes(findings) - SINGLE_BROKER_FINDINGS == {code}
     assert describe_findings(findings, code)[0].startswith(f"{setting} of {settings.commands}: {value}")

@@ -115,8 +115,8 @@ async def test_single_asynchronous_server_without_fsync_is_reported(settings):
 
 
 async def test_role_that_overrides_synchronous_commit_is_reported(settings):
-    weak = "ALTER ROLE veltrix_registration SET synchronous_commit = 'local'"
-    async with altered(settings, weak, "ALTER ROLE veltrix_registration RESET synchronous_commit"):
+    weaken_commit = "ALTER ROLE veltrix_registration SET synchronous_commit = 'local'"
+    async with altered(settings, weaken_commit, "ALTER ROLE veltrix_registration RESET synchronous_commit"):
         findings = await findings_for(settings)
     assert any(
         "for veltrix_registration" in message and "local" in message
@@ -156,8 +156,8 @@ async def test_refused_login_is_reported_with_the_servers_message(settings):
 async def test_pools_that_together_exceed_max_connections_are_reported(settings):
     config = load_valid_config(postgres_pool_max="8").config
     servers = await inspect_servers(settings, INSPECT_TIMEOUT_S)
-    assert codes(judge_pools(config, servers, servers, 2)) == set()
-    findings = list(judge_pools(config, servers, servers, 20))
+    assert codes(judge_pools(config, servers, servers, processes=2)) == set()
+    findings = list(judge_pools(config, servers, servers, processes=20))
     assert (
         "less 3 reserved, against 320 (20 processes × 2 databases × postgres.pool_max 8)"
         in (describe_findings(findings, "pools")[0])
@@ -165,7 +165,7 @@ async def test_pools_that_together_exceed_max_connections_are_reported(settings)
     large_pools = load_valid_config(postgres_pool_max="300").config
     assert (
         "against 300 (1 processes × 1 databases"
-        in describe_findings(judge_pools(large_pools, servers, (), None), "pools")[0]
+        in describe_findings(judge_pools(large_pools, servers, (), processes=None), "pools")[0]
     )
 
 
@@ -190,7 +190,7 @@ async def test_processes_are_counted_by_their_sessions(settings):
     config = load_valid_config(postgres_pool_max="100").config
     assert (
         "400 (2 processes × 2 databases"
-        in describe_findings(judge_pools(config, ledger, vault, None), "pools")[0]
+        in describe_findings(judge_pools(config, ledger, vault, processes=None), "pools")[0]
     )
 
 

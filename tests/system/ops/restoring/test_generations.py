@@ -39,44 +39,48 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
     chat = Chat()
     async with served_app(chat) as chat_url, running_s3_server(tmp_path) as s3, AsyncExitStack() as stack:
         settings = s3.settings("one") | {"VELTRIX_ALERTS_CHAT_URL": chat_url}
-        old = await stack.enter_async_context(running_machine(tmp_path, settings))
-        key = await old.key()
-        event = await old.open_event(key)
-        await old.order(event, 1)
-        await old.wait_until_replicated()
-        await old.crash()
-        new = old.empty_clone("new")
-        await new.restore()
-        await new.start()
-        stack.push_async_callback(new.stop)
-        await new.order(event, 2)
-        await new.stop()
+        old_server = await stack.enter_async_context(running_machine(tmp_path, settings))
+        key = await old_server.key()
+        event = await old_server.open_event(key)
+        await old_server.order(event, 1)
+        await old_server.wait_until_replicated()
+        await old_server.crash()
+        new_server = old_server.empty_clone("new")
+        await new_server.restore()
+        await new_server.start()
+        stack.push_async_callback(new_server.stop)
+        await new_server.order(event, 2)
+        await new_server.stop()
 
         s3.is_down = True
-        await old.start()
-        later = await old.order(event, 3)
+        await old_server.start()
+        late_order = await old_server.order(event, 3)
         s3.is_down = False
 
-        assert await old.process.wait() == 2
-        assert await later_orders(old) == {later["registration"]["id"]}
+        assert await old_server.process.wait() == 2
+        assert await later_orders(old_server) == {late_order["registration"]["id"]}
         for code, out in (
-            await old.run("serve", "--port", "0"),
-            await old.run("restore"),
-            await old.doctor(),
+            await old_server.run("serve", "--port", "0"),
+            await old_server.run("restore"),
+            await old_server.doctor(),
         ):
             assert code and "has taken over the replica" in out, out
         assert chat.about("has taken over the replica") == ["Problem"]
 
-        shutil.rmtree(new.directory)
-        await new.restore()
-        await new.start()
-        assert [f"person{n}@" in str(await new.export(key, event)) for n in (1, 2, 3)] == [True, True, False]
-        await new.stop()
-        (old.directory / "superseded").unlink()
-        assert (await old.run("restore"))[0] == 0
-        await old.start()
-        await old.wait_until_replicated()
-        assert (await new.run("serve", "--port", "0"))[0] == 2
+        shutil.rmtree(new_server.directory)
+        await new_server.restore()
+        await new_server.start()
+        assert [f"person{n}@" in str(await new_server.export(key, event)) for n in (1, 2, 3)] == [
+            True,
+            True,
+            False,
+        ]
+        await new_server.stop()
+        (old_server.directory / "superseded").unlink()
+        assert (await old_server.run("restore"))[0] == 0
+        await old_server.start()
+        await old_server.wait_until_replicated()
+        assert (await new_server.run("serve", "--port", "0"))[0] == 2
 
 
 async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
@@ -117,7 +121,8 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         assert "its notice: not sent" in report
         assert "? trial copy" in report and "The deployment works" in report, report
         assert "replica.url" not in report and "smtp.host" not in report, report
-        assert (connections, sorted((tmp_path / "replica").rglob("*"))) == ([], replica_before)
+        assert connections == []
+        assert sorted((tmp_path / "replica").rglob("*")) == replica_before
         await original.start()
         await original.wait_until_replicated()
 
@@ -150,8 +155,8 @@ async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path
 class FaultScenario:
     """A sale during which the server is killed, lost and restored.
 
-    `orders` has the time of each order that the live server must have. `former` has each replaced machine
-    with the orders that were lost with it.
+    `order_times` has the time of each order that the active machine must have. `replaced_machines` pairs each
+    replaced machine with the ids of the orders that were lost with it.
     """
 
     def __init__(self, machine, key, event, seed):
@@ -169,9 +174,9 @@ class FaultScenario:
     async def crash_while_selling(self):
         selling = asyncio.create_task(self.sell())
         await asyncio.sleep(self.random.uniform(0.2, 4))
-        killed_s = await self.live.crash()
+        killed_at_s = await self.live.crash()
         await selling
-        return killed_s
+        return killed_at_s
 
     async def missing_orders(self):
         rows = await self.live.export(self.key, self.event)
@@ -184,14 +189,15 @@ class FaultScenario:
         assert not await self.missing_orders()
 
     async def lose_machine(self):
-        killed_s, lost_machine = await self.crash_while_selling(), self.live
+        killed_at_s, lost_machine = await self.crash_while_selling(), self.live
         successor = self.live.empty_clone(f"machine{next(self.numbers)}")
         assert (await successor.restore())["verdict"] == "PASS"
         self.live = successor
         await self.live.start()
-        lost = await self.missing_orders()
-        self.losses_s.append(killed_s - min([killed_s, *map(self.orders.pop, lost)]))
-        self.former.append((lost_machine, lost))
+        lost_orders = await self.missing_orders()
+        lost_order_times = [self.orders.pop(order) for order in lost_orders]
+        self.losses_s.append(killed_at_s - min([killed_at_s, *lost_order_times]))
+        self.former.append((lost_machine, lost_orders))
 
     async def run_trial_copy(self):
         copy = self.live.empty_clone(f"trial{next(self.numbers)}")
@@ -203,10 +209,10 @@ class FaultScenario:
             await copy.stop()
 
     async def restart_former_machine(self):
-        machine, lost = self.random.choice(self.former)
+        machine, lost_orders = self.random.choice(self.former)
         assert (await machine.run("serve", "--port", "0"))[0] == 2
         listed = await later_orders(machine)
-        assert lost <= listed and not listed & self.orders.keys()
+        assert lost_orders <= listed and not listed & self.orders.keys()
 
 
 @pytest.mark.slow

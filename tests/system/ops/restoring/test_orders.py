@@ -73,11 +73,9 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
                 (await http.get(f"/r/{link}")).text
                 for link in (later_order["link"], later_order["link"][:-5])
             ]
-        assert [
-            "technical failure" in lost_order_page,
-            "cut off" in lost_order_page,
-            "cut off" in truncated_link_page,
-        ] == [True, False, True]
+        assert "technical failure" in lost_order_page
+        assert "cut off" not in lost_order_page
+        assert "cut off" in truncated_link_page
 
 
 @pytest.mark.parametrize("is_repeated", [False, pytest.param(True, marks=pytest.mark.slow)])
@@ -144,4 +142,6 @@ async def test_a_superseded_server_names_the_payment_and_invoice_of_a_lost_order
 
         assert "€20.00 paid, invoice GALA-0001" in (await old.run("restore", "--check"))[1]
         code, report = await old.doctor()
-        assert (code, "start it" in report, "unaccounted money: none" in report) == (1, False, False)
+        assert code == 1
+        assert "start it" not in report
+        assert "unaccounted money: none" not in report

@@ -93,17 +93,19 @@ async def test_no_invoice_number_is_given_twice(site):
     That covers sales, credit notes, invoices requested before the backup and re-created events, even if the
     same backup is restored twice.
     """
-    issued = []
+    issued_numbers = []
 
     async def issue_invoices():
         """Issue four numbers: for a sale, a credit note, a waitlist promotion and a new event."""
         async with site.running():
-            issued.append(await site.sell(event, "Bo"))
+            issued_numbers.append(await site.sell(event, "Bo"))
             await RefundFileClient(site, event).cancel(ada)
-            issued.extend((await site.invoice_numbers(ada))[1:])
+            issued_numbers.extend((await site.invoice_numbers(ada))[1:])
             await RefundFileClient(site, sold_out_event).cancel(confirmed)
-            issued.extend(await site.invoice_numbers(waitlisted))
-            issued.append(await site.sell(await site.open_event(**LARGE_EVENT | {"slug": "ball"}), "Cy"))
+            issued_numbers.extend(await site.invoice_numbers(waitlisted))
+            issued_numbers.append(
+                await site.sell(await site.open_event(**LARGE_EVENT | {"slug": "ball"}), "Cy")
+            )
 
     async with site.running():
         event = await site.open_event(**LARGE_EVENT)
@@ -114,16 +116,18 @@ async def test_no_invoice_number_is_given_twice(site):
         waitlisted = await site.buy(sold_out_event, "Ed")
     site.back_up()
     await issue_invoices()
-    assert issued == ["GALA-0002", "GALA-0003", "FULL-0001", "BALL-0001"]
+    assert issued_numbers == ["GALA-0002", "GALA-0003", "FULL-0001", "BALL-0001"]
     await site.restore()
     site.back_up("restored")
     await issue_invoices()
     for name in ("backup", "restored"):
         await site.restore(name)
         await issue_invoices()
-    assert len(set(issued)) == len(issued) == 16
-    ranges = [issued[index].split("-")[1] for index in (4, 8, 12)]
-    assert issued[4:] == [number.replace("-", f"-{name}-") for name in ranges for number in issued[:4]]
+    assert len(set(issued_numbers)) == len(issued_numbers) == 16
+    ranges = [issued_numbers[index].split("-")[1] for index in (4, 8, 12)]
+    assert issued_numbers[4:] == [
+        number.replace("-", f"-{name}-") for name in ranges for number in issued_numbers[:4]
+    ]
 
 
 async def test_adopting_a_new_log_starts_a_new_invoice_number_range(site):
@@ -169,7 +173,7 @@ async def test_lost_tickets_and_references_belong_to_nobody(site):
     for name in ("Ada", "Bo", "Cy"):
         async with site.running():
             buyer = await RefundFileClient(site, event).paid(name, IBAN)
-            ticket = links_signer(site.config).ticket(event, buyer["seats"][0]["number"], 1)
+            ticket = links_signer(site.config).ticket(event, buyer["seats"][0]["number"], holder=1)
             buyers.append((buyer["payment"]["reference"], ticket))
         await site.restore()
     assert [len(set(values)) for values in zip(*buyers, strict=True)] == [3, 3]
@@ -198,7 +202,7 @@ async def test_restore_extends_a_hold_whose_bank_transfer_may_have_been_lost(sit
         assert tasks["statements_due"]
         registration = (await site.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
         assert (registration["status"], registration["version"]) == ("held", ada["version"] + 1)
-        await RefundFileClient(site, event).import_transfer(ada, IBAN, 25)
+        await RefundFileClient(site, event).import_transfer(ada, IBAN, euros=25)
         assert await site.invoice_numbers(ada) == ["GALA-0001"]
     assert (await restore(site.config, lambda *_: None)).passed
 
@@ -231,11 +235,9 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
             {"idempotency-key": new_idempotency_key()},
         )
         assert (await site.organizer.post(path, json={"sent": True}, headers=headers)).status_code == 204
-        assert (await refund_client.refunds(), await refund_client.due(ada), await refund_client.due(bo)) == (
-            [],
-            0,
-            0,
-        )
+        assert await refund_client.refunds() == []
+        assert await refund_client.due(ada) == 0
+        assert await refund_client.due(bo) == 0
     assert (await restore(site.config, lambda *_: None)).passed
 
 
@@ -278,6 +280,6 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
         DataDirectoryLock(site.config.data.directory),
         pytest.raises(Mismatch, match="veltrix notice release"),
     ):
-        await held_notices(site.config, True)
+        await held_notices(site.config, send=True)
     (site.config.data.directory / "restoring").write_text("{}")
     assert (await check_restore(site.config)).to_json()["verdict"] == "FAIL"

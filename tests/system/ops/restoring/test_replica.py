@@ -1,6 +1,6 @@
 """Tests restoring a lost server from its replica, the continuous copy that a real Litestream writes.
 
-The replica is in a directory, or on a local S3 or SFTP server. `s3.is_away` simulates an outage.
+The replica is in a directory, or on a local S3 or SFTP server. `s3.is_down` simulates an outage.
 `follow_advice` runs the command that the server suggests when it refuses to start.
 """
 
@@ -58,14 +58,14 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
     async with running_machine(tmp_path, settings) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
-        seats = [{"category": "std", "attendee": {"name": "Guest", "email": "guest@example.org"}}]
-        orders = [await machine.order(event, 1), await machine.order(event, 2, seats=seats)]
+        tickets = [{"category": "std", "attendee": {"name": "Guest", "email": "guest@example.org"}}]
+        orders = [await machine.order(event, 1), await machine.order(event, 2, seats=tickets)]
         async with machine.organizer(key) as organizer:
             invitees = {"addresses": "invitee@example.org"}
             (await organizer.post(f"/v1/events/{event}/invitations", json=invitees)).raise_for_status()
         await until(lambda: bool(machine.mails("invitee@")), "the invitation")
         await machine.stop()
-        earlier = datetime.now(UTC).isoformat()
+        restore_point = datetime.now(UTC).isoformat()
         await machine.start()
         async with machine.organizer(key) as organizer:
             for name in ("person1", "guest", "invitee"):
@@ -76,7 +76,7 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         await machine.order(event, 3)
         await until(lambda: bool(machine.mails("person3@")), "mail after the erasures")
         await machine.wait_until_replicated()
-        before = keys_of(machine)
+        keys_before = keys_of(machine)
         await machine.crash_and_wipe()
         assert {path.relative_to(tmp_path).parts[0] for path in tmp_path.rglob("vault.db")} == {"keys"}
 
@@ -84,7 +84,7 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         assert "a later time" in (await machine.run(*options, "--at", "2020-01-01 12:00"))[1]
         assert (await machine.run(*options, "--at", "yesterday"))[0] == 2
         assert "in the future" in (await machine.run(*options, "--at", "2999-01-01 12:00+01:00"))[1]
-        assert (await machine.restore("--at", earlier))["erasures"] == 3
+        assert (await machine.restore("--at", restore_point))["erasures"] == 3
         await machine.start()
         assert len(await machine.export(key, event)) == 2
         async with machine.organizer(key) as organizer:
@@ -96,9 +96,9 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
             "person2@"
         ]
         assert all(
-            before.get(name, secret) == secret
+            keys_before.get(name, secret) == secret
             for name, secret in keys_of(machine).items()
-            if before.get(name)
+            if keys_before.get(name)
         )
 
         await machine.order(event, 4)
@@ -166,7 +166,8 @@ async def test_empty_machine_must_restore_from_its_replica_with_the_right_key(tm
 
         (tmp_path / "other").write_bytes(bytes(32))
         code, out = await machine.run("restore", "--replica", "--master-key", str(tmp_path / "other"))
-        assert (code, "not the master key" in out) == (3, True), out
+        assert code == 3, out
+        assert "not the master key" in out, out
         await follow_advice(machine, "--master-key", str(machine.saved_key))
         for file in machine.directory.glob("access.db*"):
             file.unlink()
@@ -180,13 +181,17 @@ async def test_doctor_reports_replica_status_and_a_restart_keeps_the_sync_time(t
     async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         await machine.wait_until_replicated()
         code, out = await machine.doctor("--no-canary")
-        assert (code, "✓ replica: complete until" in out, "! alerts" in out) == (0, True, True), out
+        assert code == 0, out
+        assert "✓ replica: complete until" in out, out
+        assert "! alerts" in out, out
         await machine.stop()
         synced_ms = machine.replica_status["synced_ms"]
         (tmp_path / "replica").rename(tmp_path / "away")
         await machine.start()
         code, out = await machine.doctor()
-        assert (code, "mount its disk" in out, "✓ canary: a registration" in out) == (1, True, True), out
+        assert code == 1, out
+        assert "mount its disk" in out, out
+        assert "✓ canary: a registration" in out, out
         assert machine.replica_status["synced_ms"] == synced_ms
 
 
@@ -205,12 +210,12 @@ async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property)
         ):
             await machine.order(await machine.open_event(await machine.key()), 1)
             await asyncio.sleep(limits.STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
-            minutes = []
+            samples = []
             for _ in range(3):
                 requests, written = s3.requests, written_bytes()
                 await asyncio.sleep(60)
-                minutes.append((s3.requests - requests, (written_bytes() - written) * 1440 / 1e6))
-    record_property("idle", f"requests a minute, and MB a day: {minutes}")
-    requests, megabytes = map(median, zip(*minutes, strict=True))  # one minute may have a compaction
+                samples.append((s3.requests - requests, (written_bytes() - written) * 24 * 60 / 1e6))
+    record_property("idle", f"requests a minute, and MB a day: {samples}")
+    requests, megabytes = map(median, zip(*samples, strict=True))  # one minute may have a compaction
     assert requests < 3
     assert megabytes < 100

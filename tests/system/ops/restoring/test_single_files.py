@@ -47,7 +47,7 @@ async def check_that_only_new_mail_is_sent(platform, key, event):
 
 
 @pytest.mark.parametrize(
-    ("names", "fate", "orders"),
+    ("names", "damage", "orders"),
     [
         ("notices.db members.db", "without a backup", 3),
         ("documents.db", "damaged", 3),
@@ -59,7 +59,7 @@ async def check_that_only_new_mail_is_sent(platform, key, event):
     ],
 )
 async def test_suggested_command_repairs_the_database_without_resending_mails(
-    platform, tmp_path, names, fate, orders
+    platform, tmp_path, names, damage, orders
 ):
     """One order precedes the backup, one follows it, and one follows the repair.
 
@@ -69,11 +69,11 @@ async def test_suggested_command_repairs_the_database_without_resending_mails(
     for name in names.split():
         for file in platform.directory.glob(f"{name}*"):
             file.unlink()
-        if fate == "older":
+        if damage == "older":
             shutil.copy(backup / name, platform.directory)
-        elif fate == "damaged":
+        elif damage == "damaged":
             (platform.directory / name).write_bytes((backup / name).read_bytes()[:100] + b"x" * 8_092)
-    if fate == "without a backup":
+    if damage == "without a backup":
         shutil.rmtree(backup)
     refusal, _ = await follow_advice(platform)
     assert names.split()[0] in refusal

@@ -22,7 +22,7 @@ RETURN_TO_TAB = "document.dispatchEvent(new Event('visibilitychange'))"
 
 
 class Proxy:
-    """An ASGI wrapper that counts requests, and replays its first page for the next `stale` page requests."""
+    """An ASGI wrapper that counts requests, and replays its first page `stale_responses_left` times."""
 
     def __init__(self, platform):
         self.app, self.request_counts, self.stale, self.first_response = (
@@ -76,7 +76,8 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
                 await tab.open(f"{url}/e/{event}")
                 await tab.until(f"{TIMER}.startsWith('1:59:')")
                 await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-                assert (await tab.violations(), await tab.off_screen()) == ([], [])
+                assert await tab.violations() == []
+                assert await tab.off_screen() == []
 
                 await tab.shift_clock(3 * HOUR_MS)
                 await tab.until(f"{TIMER} !== {await tab.run(TIMER)!r}")

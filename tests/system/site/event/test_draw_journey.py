@@ -14,13 +14,14 @@ async def test_entrant_confirms_wins_and_verifies_the_draw(tmp_path):
     async with running_platform() as platform, served(platform) as url:
         payment = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}
         event = await open_draw(
-            platform, 4, payment=payment, seats_per_registration=4, categories=EVENT["categories"][:1]
+            platform, seats=4, payment=payment, seats_per_registration=4, categories=EVENT["categories"][:1]
         )
         with browser(tmp_path) as tab:
 
             async def assert_shows(text):
                 await tab.until(f"{PAGE_TEXT}.includes({text!r})")
-                assert (await tab.violations(), await tab.off_screen()) == ([], [])
+                assert await tab.violations() == []
+                assert await tab.off_screen() == []
 
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/e/{event}")

@@ -18,6 +18,11 @@ async def wait_for_state(tab, state):
     return await tab.run(TEXT)
 
 
+async def assert_accessible_and_on_screen(tab):
+    assert await tab.violations() == []
+    assert await tab.off_screen() == []
+
+
 async def test_an_entrant_checks_the_draw(tmp_path):
     """Verification passes, fails after tampering, recovers from a failed download, and warns without the
     beacon.
@@ -29,18 +34,18 @@ async def test_an_entrant_checks_the_draw(tmp_path):
     async def app(scope, receive, send):
         """Serve uncached responses, and alter their bytes or fail the entry list as `tampering` specifies."""
 
-        async def tampered(message):
+        async def send_tampered(message):
             if message.get("status") == 200 and tampering.get("down") and scope["path"].endswith("/entries"):
                 message["status"] = 502
             if "headers" in message:
-                kept = [header for header in message["headers"] if header[0] != b"cache-control"]
-                message["headers"] = [*kept, (b"cache-control", b"no-store")]
+                other_headers = [header for header in message["headers"] if header[0] != b"cache-control"]
+                message["headers"] = [*other_headers, (b"cache-control", b"no-store")]
             if tampering.get("old") and "body" in message:
                 message["body"] = message["body"].replace(tampering["old"], tampering["new"])
             await send(message)
 
-        plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
-        await platform.service.app(scope | {"headers": plain}, receive, tampered)
+        request_headers = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
+        await platform.service.app(scope | {"headers": request_headers}, receive, send_tampered)
 
     async with running_platform() as platform, served_app(app) as url:
         draw = await open_draw(platform)
@@ -58,7 +63,7 @@ async def test_an_entrant_checks_the_draw(tmp_path):
                 assert words in text
             assert "Winning entries: 3 · Seats in the draw: 3 · Given outside it: 0" in text
             assert "The organizer removed no entry" in text
-            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            await assert_accessible_and_on_screen(tab)
 
             tampering.update(old=b'data-place="%d"' % place, new=b'data-place="9"')
             await tab.open(page)
@@ -66,12 +71,14 @@ async def test_an_entrant_checks_the_draw(tmp_path):
             tampering.update(old=bob["registration"]["entry"]["id"].encode(), new=b"f" * 64)
             await tab.open(page)
             text = await wait_for_state(tab, "failed")
-            assert ("The list was changed" in text, "gives place" in text) == (True, False)
+            assert "The list was changed" in text
+            assert "gives place" not in text
 
             tampering.update(old=b" won\n", new=b" own\n")
             await tab.open(page)
             text = await wait_for_state(tab, "failed")
-            assert ("winners don’t follow" in text, "removed no entry" in text) == (True, False)
+            assert "winners don’t follow" in text
+            assert "removed no entry" not in text
 
             tampering.update(old=b"", down=True)
             await tab.open(url + draw_page_path(event))
@@ -109,7 +116,7 @@ async def test_an_open_page_follows_the_draw_and_shows_an_intervention(tmp_path)
             await draw.finish()
             await tab.leave("Date.now = clock; 0")
             assert "cancelled 0 and erased 1 of the entries" in await wait_for_state(tab, "weaker")
-            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            await assert_accessible_and_on_screen(tab)
 
 
 async def test_the_page_shows_removals_before_closing_and_a_withdrawn_winner(tmp_path):
@@ -125,10 +132,10 @@ async def test_the_page_shows_removals_before_closing_and_a_withdrawn_winner(tmp
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{ada['link']}")
             assert "takes effect after the draw" in await tab.run(TEXT)
-            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            await assert_accessible_and_on_screen(tab)
             platform.beacon.is_down = False
             await draw.finish()
             await tab.open(f"{url}/r/{ada['link']}/draw")
             text = await wait_for_state(tab, "weaker")
             assert all(words in text for words in ("Erased: 1", "would have won", "This proof is weaker"))
-            assert (await tab.violations(), await tab.off_screen()) == ([], [])
+            await assert_accessible_and_on_screen(tab)

@@ -142,7 +142,8 @@ async def test_order_is_retried_after_429_and_503_and_registers_once(tmp_path):
             await tab.run("{ const later = setTimeout; setTimeout = (act, ms) => later(act, ms / 500); }")
             await tab.follow("Buy now")
             assert "You’re going" in await tab.run("document.querySelector('h1').textContent")
-        assert (refusals, len(await registrations(platform, event))) == ([], 1)
+        assert refusals == []
+        assert len(await registrations(platform, event)) == 1
 
 
 async def test_buyer_who_loses_the_last_ticket_in_the_queue_can_leave_the_waitlist(tmp_path):

@@ -16,9 +16,9 @@ from tests.support.site.event_times import times
 TICKET_INDEX = (
     "document.querySelector('.passes').scrollLeft / document.querySelector('.passes section').offsetWidth"
 )
-IS_CACHE_EMPTY = """caches.open("veltrix-tickets").then((kept) => kept.keys()).then((all) => {
-  window.left = all.filter((request) => request.url.includes("/r/"));
-}) && window.left?.length === 0"""
+IS_CACHE_EMPTY = """caches.open("veltrix-tickets").then((cache) => cache.keys()).then((all) => {
+  window.cachedTickets = all.filter((request) => request.url.includes("/r/"));
+}) && window.cachedTickets?.length === 0"""
 """JavaScript that is true once the offline cache has no tickets."""
 REQUESTED_URLS = """performance.getEntriesByType("resource").map(({name}) => name).filter(
   (url) => /\\/(tickets|stream)\\b(?!\\.js)/.test(url))"""
@@ -34,8 +34,8 @@ async def wait_for(tab, condition):
     """Wait until a JavaScript condition is true on the page."""
     script = f"""new Promise((resolve, reject) => {{
       setTimeout(() => reject(new Error(document.body.innerText)), 20_000);
-      const look = () => (({condition}) ? resolve(true) : requestAnimationFrame(look));
-      look();
+      const poll = () => (({condition}) ? resolve(true) : requestAnimationFrame(poll));
+      poll();
     }})"""
     assert await tab.run(script)
 
@@ -44,7 +44,7 @@ async def test_tickets_open_without_a_network(tmp_path):
     """Opening the order page is enough to cache the tickets. Cancelled tickets are removed from the cache."""
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(venue="Old Customs House, Quay Street 12")
-        order = (await platform.register(event, person("Ada", 2))).json()
+        order = (await platform.register(event, person("Ada", seats=2))).json()
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=True, language="en")
             await tab.open(f"{url}/r/{order['link']}")
@@ -95,7 +95,7 @@ async def test_new_order_page_opens_its_stream_only_when_it_regains_focus(tmp_pa
 async def test_group_tickets_advance_by_button_key_and_check_in(tmp_path):
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(**today(), pools=[{"key": "main", "capacity": 9}])
-        order = (await platform.register(event, person("Ada", 3))).json()
+        order = (await platform.register(event, person("Ada", seats=3))).json()
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/r/{order['link']}")
@@ -144,17 +144,17 @@ async def test_safari_is_promised_offline_tickets_only_for_a_week(tmp_path):
         order = (await platform.register(await platform.open_event(), person("Ada"))).json()
         with browser(tmp_path) as tab:
 
-            async def is_promised():
+            async def shows_offline_note():
                 await tab.open(f"{url}/r/{order['link']}/tickets")
                 await wait_for(tab, "document.querySelector('article').dataset.kept")
                 return await tab.run("!document.getElementById('kept').hidden")
 
-            assert await is_promised()
+            assert await shows_offline_note()
             left_ms = await tab.run("document.querySelector('article').dataset.keepUntil - Date.now()")
             await tab.run_on_new_pages(
                 "Object.defineProperty(navigator, 'vendor', {value: 'Apple Computer'})"
             )
             await tab.shift_clock(left_ms - 8 * 86_400_000)
-            assert not await is_promised()
+            assert not await shows_offline_note()
             await tab.shift_clock(2 * 86_400_000)
-            assert await is_promised()
+            assert await shows_offline_note()
