@@ -48,8 +48,9 @@ def words_of(query: str) -> list[str]:
 def search(words: Sequence[str]) -> list[Hit]:
     """Return the matching sections: guides first, then reference pages, then pages for contributors.
 
-    If no section has all terms, half of them suffice. Within each group, the sections with the most terms
-    come first, a term in the title counts twice, and the API follows the other guides.
+    If no section has all terms, half of them suffice. Within each group, sections rank by the number of
+    matching terms; a term in the title counts twice. In a tie, API pages and empty sections come last, and
+    then the density of matches decides.
     """
     terms = [term for term in _terms(_stems(" ".join(words))) if term[0] not in _stems(_STOP_WORDS)]
 

@@ -168,19 +168,25 @@ def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport
     """
     body = next((_decode(part) for part in parts if part.kind.startswith(("text/", "multipart/"))), b"")
     text = " ".join(_QUOTED_MAIL.split(body[: limits.REPORT_TEXT_MAX_CHARS].decode("latin-1"))[0].split())
-    is_receipt = any("disposition-notification" in part.kind for part in parts)
-    # Automatic replies have no envelope sender either, but return neither the mail nor a refusal.
-    is_returned = _REFUSAL.search(text) or (
+    is_read_receipt = any("disposition-notification" in part.kind for part in parts)
+    # Bounces and automatic replies both lack an envelope sender. Only bounces quote an SMTP refusal or attach
+    # the original mail.
+    has_bounce_evidence = _REFUSAL.search(text) or (
         b"auto-replied" not in head and any(part.kind == "message/rfc822" for part in parts)
     )
-    if is_receipt or _REPLY_SUBJECT.match(subject) or not (FAILURE_HEADER.search(head) or is_returned):
+    if (
+        is_read_receipt
+        or _REPLY_SUBJECT.match(subject)
+        or not (FAILURE_HEADER.search(head) or has_bounce_evidence)
+    ):
         return None
     if _DELAY_SUBJECT.match(subject) or _DELAY_TEXT.search(text):
         return BounceReport(Said.SOFT, status_of(text))
     if _SUCCESS_TEXT.search(text):
         return BounceReport(Said.DELIVERED)
     report = _failure(text)
-    # Free text is weak evidence without a status code, unless it quotes the reply to the recipient's address.
+    # Count free text as a hard bounce only if it has a status code or quotes the reply to SMTP's RCPT
+    # command.
     return report if report.status or "RCPT" in text else replace(report, said=Said.SOFT)
 
 

@@ -158,9 +158,9 @@ class BounceHandler:
         if report.is_over_limit and delivery.attempts < limits.SENDING_LIMIT_ATTEMPTS:
             kind, detail = AdminActionKind.REPLAY, f"bounce: sending limit {report.status}".rstrip()
             notice_filter = NoticeFilter(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
-        request = f"bounce {notice.id} {delivery.attempts}"
+        idempotency_key = f"bounce {notice.id} {delivery.attempts}"
         return AdminAction(
-            kind, notice.organizer, self.clock.now_ms(), notice_filter, detail, request=request
+            kind, notice.organizer, self.clock.now_ms(), notice_filter, detail, request=idempotency_key
         )
 
     async def _find_delivery(self, report: BounceReport, organizer: str | None) -> Delivery:
@@ -198,7 +198,7 @@ class BounceHandler:
         if notice.kind in (NoticeKind.SIGN_IN, NoticeKind.INVITATION):
             return None
         if notice.is_direct:
-            actions = await self.store.actions(notice.seq - 1, 1)
+            actions = await self.store.actions(after_seq=notice.seq - 1, limit=1)
             return next(
                 (address for action in actions if action.payload for address in action.addresses), None
             )

@@ -177,9 +177,9 @@ class ChangeListOperations:
         if "since" in query:
             if (since_ms := parse_instant(query["since"])) is None:
                 raise invalid_query("since", "no_time")
-            _, number = await self._change_log.last(organizer, (since_ms, ""))
+            _, record_position = await self._change_log.last(organizer, (since_ms, ""))
             positions += [
-                number,
+                record_position,
                 *[
                     await self._position_at(since_ms, *partition_and_seq)
                     for partition_and_seq in enumerate(last_seqs)
@@ -192,7 +192,7 @@ class ChangeListOperations:
         low, high = 0, last_seq
         while low < high:
             middle = (low + high) // 2
-            facts = await self._queries.facts(partition, middle, 1)
+            facts = await self._queries.facts(partition, after_seq=middle, limit=1)
             low, high = (middle + 1, high) if facts and facts[0].log_time_ms < since_ms else (low, middle)
         return low * _POSITIONS_PER_FACT
 

@@ -40,9 +40,9 @@ class DeliverabilityChecker:
         """Return whether mail is expected to reach this address. Return False if the lookup fails."""
         if await self._states.of(organizer) is not MailState.WORKING:
             return False
-        addresses = email_hashes(self._signer, organizer, email)
+        address_hashes = email_hashes(self._signer, organizer, email)
         try:
-            return bool(addresses) and not await self._is_blocked((organizer, addresses[0]))
+            return bool(address_hashes) and not await self._is_blocked((organizer, address_hashes[0]))
         except PortError:
             return False
 
@@ -68,17 +68,17 @@ class DeliverabilityChecker:
         """Return the reason, if any, why the organizer's mail does not reach this address."""
         if await self._states.of(organizer) is not MailState.WORKING:
             return DeliveryProblem.UNSENT
-        addresses = email_hashes(self._signer, organizer, email)
-        if not addresses:
+        address_hashes = email_hashes(self._signer, organizer, email)
+        if not address_hashes:
             return DeliveryProblem.RETURNED
-        recipient = organizer, addresses[0]
+        recipient = organizer, address_hashes[0]
         if not await self._is_blocked(recipient):
             return DeliveryProblem.NONE
         if recipient in await self._notification.deliveries.bounced([recipient]):
             return DeliveryProblem.RETURNED
         reasons = {
             suppression.reason
-            for suppression in await suppressions_of(self._notification, organizer, addresses[:1])
+            for suppression in await suppressions_of(self._notification, organizer, address_hashes[:1])
             if suppression.category == EVERY_CATEGORY
         }
         if Reason.BOUNCE in reasons:

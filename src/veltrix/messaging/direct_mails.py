@@ -72,9 +72,9 @@ class DirectMailer:
     ) -> int | None:
         """Queue a mail in an organizer's name, with the organizer's contact details and imprint.
 
-        `once` is an idempotency key, scoped to the recipient. Mails with the same `order` id are sent in
-        sequence. `by` is the e-mail address of the person who requested the mail. Erasing the personal data
-        of that person or of the recipient deletes the mail.
+        `idempotency_key` is scoped to the recipient. Mails with the same `order` id are sent in sequence.
+        `requested_by` is an e-mail address. Erasing the personal data of that person or of the recipient
+        deletes the mail.
 
         Return the admin action's number, which `status` accepts, or None if the address is invalid.
         """
@@ -88,12 +88,15 @@ class DirectMailer:
         return await self._notification.notification_settings.add_action(action)
 
     async def send_to_member(
-        self, member: Member, email: str, name: str, mail: DirectMail, once: str
+        self, member: Member, email: str, name: str, mail: DirectMail, idempotency_key: str
     ) -> None:
         """Queue a mail from Veltrix itself to a team member. Removing the member deletes the mail."""
         if mailable_email(email) is not None:
-            encoded, request = self._encode(render_mail(mail, name), email), once and f"{once} {member.id}"
-            action = self._action(member.organizer, mail.kind, encoded, member.address, request)
+            encoded, scoped_key = (
+                self._encode(render_mail(mail, name), email),
+                idempotency_key and f"{idempotency_key} {member.id}",
+            )
+            action = self._action(member.organizer, mail.kind, encoded, member.address, scoped_key)
             await self._notification.notification_settings.add_action(action)
 
     async def compose(self, organizer: str, email: str, mail: DirectMail, sender: str) -> Mail:
@@ -101,7 +104,7 @@ class DirectMailer:
         return self._encode(replace(await self._render(organizer, mail, ""), sender=sender), email)
 
     async def prepare(
-        self, organizer: str, email: str, name: str, mail: DirectMail, once: str
+        self, organizer: str, email: str, name: str, mail: DirectMail, idempotency_key: str
     ) -> AdminAction:
         """Build a mail's admin action without storing it, so that the caller can store many in one
         transaction.
@@ -109,8 +112,14 @@ class DirectMailer:
         `email` must be valid.
         """
         encoded = self._encode(await self._render(organizer, mail, name), email)
-        address = email_hashes(self._signer, organizer, email)[0]
-        return self._action(organizer, mail.kind, encoded, address, once and f"{once} {organizer} {address}")
+        address_hash = email_hashes(self._signer, organizer, email)[0]
+        return self._action(
+            organizer,
+            mail.kind,
+            encoded,
+            address_hash,
+            idempotency_key and f"{idempotency_key} {organizer} {address_hash}",
+        )
 
     def _encode(self, letter: Letter, email: str) -> Mail:
         recipient, previews = mailable_email(email), self._notification.previews
@@ -120,12 +129,9 @@ class DirectMailer:
         return Mail(message_id, letter.sender, recipient, content)
 
     def _action(
-        self, organizer: str, kind: NoticeKind, mail: Mail, address: str, request: str
+        self, organizer: str, kind: NoticeKind, mail: Mail, address_hash: str, idempotency_key: str
     ) -> AdminAction:
-        """Build the admin action that holds an encrypted mail.
-
-        Erasure finds the mail by the keyed hash `address`. A non-empty `request` is an idempotency key.
-        """
+        """Build the admin action that holds an encrypted mail. Erasure finds the mail by `address_hash`."""
         encrypted = encrypt_secret(
             msgspec.msgpack.encode((mail.recipient, mail.content)),
             self._notification.secret_key,
@@ -138,9 +144,9 @@ class DirectMailer:
             organizer,
             self._clock.now_ms(),
             target=kind.spec.stored_as or kind.value,
-            addresses=(address,),
+            addresses=(address_hash,),
             payload=encrypted,
-            request=request,
+            request=idempotency_key,
         )
 
     async def _render(self, organizer: str, mail: DirectMail, name: str) -> Letter:
@@ -158,7 +164,7 @@ class DirectMailer:
         if number is None:
             return NoticeStatus.DEAD
         deliveries = await self._notification.deliveries.search(
-            NoticeFilter(ids=(direct_mail_id(number, EMAIL),)), None, 1
+            NoticeFilter(ids=(direct_mail_id(number, EMAIL),)), None, limit=1
         )
         if not deliveries:
             return NoticeStatus.PENDING

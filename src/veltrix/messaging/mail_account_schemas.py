@@ -118,30 +118,48 @@ def parse_account(
     """
     host, port, security = _parse_server(body, _SMTP_PORTS)
     imap = ImapServer(*_parse_server(body.imap, _IMAP_PORTS)) if body.imap else None
-    app = body.microsoft and MicrosoftApp(body.microsoft.tenant.strip(), body.microsoft.client_id.strip())
+    microsoft_app = body.microsoft and MicrosoftApp(
+        body.microsoft.tenant.strip(), body.microsoft.client_id.strip()
+    )
     sender = body.sender.strip()
     username = sender if body.username is UNSET else body.username.strip()
     # Providers display app passwords in groups of characters, so a copied one may contain no-break spaces.
     password = re.sub(r"[\u00a0\u2007\u2009\u202f]", " ", body.password) if username else ""
     if not password and stored and imap in (None, stored.imap):
-        login = (stored.host, stored.port, stored.security, stored.username, stored.microsoft)
-        password = stored.password if login == (host, port, security, username, app) else ""
+        stored_login = (stored.host, stored.port, stored.security, stored.username, stored.microsoft)
+        password = stored.password if stored_login == (host, port, security, username, microsoft_app) else ""
     checks = (
         ("/host", AccountFault.UNKNOWN_HOST.value, host),
         ("/imap/host", "mail_imap_server", not imap or imap.host),
-        ("/username", "missing", username or not (app or imap)),
+        ("/username", "missing", username or not (microsoft_app or imap)),
         ("/username", "mail_invisible", username.isprintable()),
         ("/password", "mail_password_again" if stored else "missing", password or not username),
         ("/password", "mail_invisible", password.isprintable()),
-        ("/microsoft/tenant", "mail_oauth_id", not app or _MICROSOFT_ID.fullmatch(app.tenant)),
-        ("/microsoft/client_id", "mail_oauth_id", not app or _MICROSOFT_ID.fullmatch(app.client_id)),
+        (
+            "/microsoft/tenant",
+            "mail_oauth_id",
+            not microsoft_app or _MICROSOFT_ID.fullmatch(microsoft_app.tenant),
+        ),
+        (
+            "/microsoft/client_id",
+            "mail_oauth_id",
+            not microsoft_app or _MICROSOFT_ID.fullmatch(microsoft_app.client_id),
+        ),
     )
     faults = [FieldFault(pointer, code) for pointer, code, is_valid in checks if not is_valid]
     if faults := [*check_email("/sender", sender, private_domains), *faults]:
         raise invalid_body(*faults)
     budget = _parse_budget(body.sending_limits, host, stored)
     return MailAccount(
-        host, port, security, username, password, mailable_email(sender) or sender, budget, app, imap
+        host,
+        port,
+        security,
+        username,
+        password,
+        mailable_email(sender) or sender,
+        budget,
+        microsoft_app,
+        imap,
     )
 
 

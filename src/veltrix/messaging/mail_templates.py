@@ -157,7 +157,7 @@ class MailTemplateOperations:
     )
     async def list_templates(self, organizer: str) -> TemplateList:
         templates = await self._notification_ports.notification_settings.templates(organizer)
-        heads = [
+        summaries = [
             TemplateHead(
                 template.kind,
                 template.locale,
@@ -171,7 +171,7 @@ class MailTemplateOperations:
             VariableOut(variable.name, variable.meaning, variable.personal)
             for variable in self._previews.variables
         ]
-        return TemplateList(heads, list(self._previews.kinds), variables)
+        return TemplateList(summaries, list(self._previews.kinds), variables)
 
     @Operation(
         "GET",
@@ -319,7 +319,7 @@ class MailTemplateOperations:
         saved = await self._notification_ports.notification_settings.template(organizer, kind, locale)
         if saved is not None:
             return Draft(kind, locale, saved.subject, saved.text, saved.html), "yours"
-        self._validate(Draft(kind, locale, "-", "-"))
+        self._validate(Draft(kind, locale, "-", "-"))  # dummy texts, to validate only the kind and locale
         return Draft(kind, locale, "", ""), "standard"
 
     def _valid_draft(self, request: HttpRequest, subject: str, text: str, html: str) -> Draft:

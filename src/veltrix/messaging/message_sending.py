@@ -5,7 +5,9 @@ stores the encrypted text, and each later action lists a batch of recipients. Th
 mail queue has a backlog, so that other mail has priority.
 
 Steps are idempotent, because the notification service keeps only one notice (delivery record) per message and
-recipient. A "date" in this module is one event of a recurring series.
+recipient. A "date" in this module is one event of a recurring series. `body.earlier` lists past events whose
+attendees get the message instead. `undrawn_arrival` is a registration's position in request order, before any
+lottery changed it.
 """
 
 from __future__ import annotations
@@ -106,7 +108,7 @@ class MessageSender:
         notification: NotificationPorts,
         people: PeopleSearch,
         jobs: JobRunner,
-        earlier: PastAttendees,
+        past_attendees: PastAttendees,
         series: SeriesRecipients,
     ) -> None:
         self._ports = ports
@@ -116,7 +118,7 @@ class MessageSender:
         self._notification = notification
         self._people = people
         self._jobs = jobs
-        self.past_attendees = earlier
+        self.past_attendees = past_attendees
         self.records = RecordStore(ports.documents, links.signer, ports.entropy, KIND, Message)
         self.series = series
         self.pins = PinnedMessages(ports, links.signer, self.records)
@@ -215,12 +217,14 @@ class MessageSender:
         due_ms = message_due_ms(send, event)
         if due_ms > now_ms:
             return self._next_check_ms(due_ms)
-        number = await self._queue_text(record, event)
-        begun = msgspec.structs.replace(message, status=MessageStatus.SENDING, number=number, began_ms=now_ms)
-        if await self.records.change(record, begun) is None:  # somebody changed or stopped it meanwhile
+        text_action_number = await self._queue_text(record, event)
+        sending = msgspec.structs.replace(
+            message, status=MessageStatus.SENDING, number=text_action_number, began_ms=now_ms
+        )
+        if await self.records.change(record, sending) is None:  # somebody changed or stopped it meanwhile
             current = await self.records.get(event.organizer, record.id)
-            if current is None or current.value.number != number:
-                await self._notification.notification_settings.forget_payload(number)
+            if current is None or current.value.number != text_action_number:
+                await self._notification.notification_settings.forget_payload(text_action_number)
         return now_ms
 
     async def _queue_text(self, record: Record[Message], event: Event) -> int:
@@ -241,7 +245,7 @@ class MessageSender:
             event.organizer,
             AdminActionKind.MESSAGE,
         )
-        # A repeated step gets the same number.
+        # This idempotency key makes a repeated step return the same action.
         request = f"{record.id} {record.document.version}"
         return await self._queue_action(event, NoticeFilter(event=event.id), payload=payload, request=request)
 
@@ -403,7 +407,7 @@ class MessageSender:
 
 async def read_message(ports: NotificationPorts, organizer: str, number: int) -> MessageContent | None:
     """Return the message text stored in admin action `number`, or None if the text was deleted."""
-    actions = await ports.notification_settings.actions(number - 1, 1)
+    actions = await ports.notification_settings.actions(after_seq=number - 1, limit=1)
     if not actions or actions[0].kind is not AdminActionKind.MESSAGE or not actions[0].payload:
         return None
     decrypted = decrypt_secret(actions[0].payload, ports.secret_key, organizer, AdminActionKind.MESSAGE)

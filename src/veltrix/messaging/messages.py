@@ -149,7 +149,7 @@ class MessageOperations:
         message_id = MESSAGE + request_id(event.organizer, request_identity).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
             message = await self._validate_and_schedule(
-                request, cached_event, message_id, Message(body, 0, body_hash)
+                request, cached_event, message_id, Message(body, changed_ms=0, request=body_hash)
             )
             limit = limits.MESSAGES_PER_EVENT_MAX
             if len(await self._records.page(event.organizer, limit, event=event.id)) == limit:
@@ -289,7 +289,7 @@ class MessageOperations:
         event = cached_event.event
         self._validate(event, body.texts, body.to)
         drafts = message_drafts(body.texts)
-        if body.earlier:
+        if body.earlier:  # the message goes to the attendees of these past events
             past_events = await self._sender.past_attendees.load_events(key, event, body.earlier)
             branding = await self._brandings.find(event.organizer, event.id)
             draft = draft_for_past_attendees(event, self._links.event_page(event.id), drafts[0])

@@ -221,7 +221,7 @@ class NoticeOperations:
         deliveries = []
         if is_id(NOTICE, notice_id):
             notice_filter = NoticeFilter(organizer=organizer, ids=(notice_id,))
-            deliveries = await self._notification_ports.deliveries.search(notice_filter, None, 1)
+            deliveries = await self._notification_ports.deliveries.search(notice_filter, None, limit=1)
         if not deliveries or not key.sees(deliveries[0].notice.event):
             raise Problem("unknown_notice")
         attempts = await self._notification_ports.deliveries.attempts(notice_id)

@@ -82,7 +82,7 @@ class Buyers:
             return not mismatches
 
         with suppress(ClientError):
-            await self._shop.until(is_settled, "")
+            await self._shop.until(is_settled, failure="")
         return [*failures, *mismatches]
 
     async def close(self) -> None:
@@ -92,8 +92,12 @@ class Buyers:
 
     def _new_buyer(self) -> Buyer:
         number = next(self._numbers)
-        turn, offer = divmod(number, len(self._offers))
-        buyer = Buyer(f"buyer{number}.{self._tag}@example.org", self._offers[offer], cancels=turn % 2 == 1)
+        round_number, choice_index = divmod(number, len(self._offers))
+        buyer = Buyer(
+            f"buyer{number}.{self._tag}@example.org",
+            self._offers[choice_index],
+            cancels=round_number % 2 == 1,
+        )
         self.all.append(buyer)
         return buyer
 
@@ -120,11 +124,11 @@ class Buyers:
     async def _violation(self, buyer: Buyer) -> str:
         """Describe how the tickets, ledger and provider differ from what is expected, or return ""."""
         price_minor = PRICE_MINOR * len(buyer.events)
-        kept_minor = price_minor * (100 - REFUND_PERCENT) // 100 if buyer.cancels else price_minor
+        retained_minor = price_minor * (100 - REFUND_PERCENT) // 100 if buyer.cancels else price_minor
         expected = [
             ["cancelled" if buyer.cancels else "confirmed"] * len(buyer.events),
-            kept_minor,
-            kept_minor,
+            retained_minor,
+            retained_minor,
         ]
         at_provider_minor = sum(
             checkout.balance_minor

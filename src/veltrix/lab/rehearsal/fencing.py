@@ -24,10 +24,8 @@ class Moments:
     """The timeline of a rehearsal, in monotonic seconds."""
 
     struck_s: float = 0.0
-    """When injecting the fault began. The injection ended at `done_s`."""
     done_s: float = 0.0
     healing_s: float = 0.0
-    """When removing the fault began. The removal ended at `healed_s`."""
     healed_s: float = 0.0
     settled_s: float = 0.0
     """When the check of the buyers' payments ended."""
@@ -45,16 +43,16 @@ class Moments:
             self.logs[node.name] = path.stat().st_size if path.exists() else 0
 
 
-def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str], list[str]]:
+def fencing_evidence(context: FaultContext, timeline: Moments) -> tuple[list[str], list[str]]:
     """Return evidence that the paused, slowed or isolated processes were fenced, and any violations."""
     evidence: list[str] = []
     violations: list[str] = []
     for node in context.sidelined:
-        sample = context.offsets.first_after(node.name, moments.healing_s)
-        entries = entries_of(context.cluster, node.name, moments.logs.get(node.name, 0))
+        sample = context.offsets.first_after(node.name, timeline.healing_s)
+        entries = entries_of(context.cluster, node.name, timeline.logs.get(node.name, 0))
         step_downs = [entry for entry in entries if entry.get("message") in _STEP_DOWN_MESSAGES]
         fenced_count = sum(entry["message"] == "fenced" for entry in step_downs)
-        new_owners, takeover_offsets = _takeovers(context, moments, node.name)
+        new_owners, takeover_offsets = _takeovers(context, timeline, node.name)
         if new_owners:
             evidence.append(f"{', '.join(sorted(new_owners))} took partitions under higher terms")
         else:
@@ -78,14 +76,14 @@ def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str]
     return evidence, violations
 
 
-def _takeovers(context: FaultContext, moments: Moments, name: str) -> tuple[set[str], dict[int, int]]:
+def _takeovers(context: FaultContext, timeline: Moments, name: str) -> tuple[set[str], dict[int, int]]:
     """Return the other nodes that took over partitions since the fault, and each first takeover offset."""
     new_owners: set[str] = set()
     takeover_offsets: dict[int, int] = {}
     for other in context.offsets.nodes:
         if other.name == name:
             continue
-        for entry in entries_of(context.cluster, other.name, moments.logs.get(other.name, 0)):
+        for entry in entries_of(context.cluster, other.name, timeline.logs.get(other.name, 0)):
             if entry.get("message") == _TAKEOVER_MESSAGE:
                 new_owners.add(other.name)
                 partition, offset = int(str(entry["partition"])), int(str(entry["next_offset"]))

@@ -1,6 +1,7 @@
-"""Measures a fault from outside: how long nothing was decided, and how long no request was accepted.
+"""Measures the stalls that an injected fault causes, from client histories and from server metrics.
 
-A stall is a time in which clients wait and none gets an answer. Time without any request does not count.
+A command is first accepted (appended to the log) and then decided (given its result by a processing node). A
+stall is a period in which clients wait for such a step and none gets a response. Idle time does not count.
 """
 
 from __future__ import annotations
@@ -64,18 +65,18 @@ def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) 
     A stall begins at the latest of `from_s`, the previous response, and the sending of the oldest waiting
     request.
     """
-    done = sorted((done_s, sent_s) for sent_s, done_s in pairs)
-    oldest_waiting_s = [0.0] * len(done)
+    answered_and_sent = sorted((answered_s, sent_s) for sent_s, answered_s in pairs)
+    oldest_waiting_s = [0.0] * len(answered_and_sent)
     oldest_s = float("inf")
-    for index in range(len(done) - 1, -1, -1):
-        oldest_s = min(oldest_s, done[index][1])
+    for index in range(len(answered_and_sent) - 1, -1, -1):
+        oldest_s = min(oldest_s, answered_and_sent[index][1])
         oldest_waiting_s[index] = oldest_s
     longest_s = 0.0
-    for index in range(1, len(done)):
-        before_s, after_s = done[index - 1][0], done[index][0]
-        if after_s <= from_s or before_s >= until_s:
+    for index in range(1, len(answered_and_sent)):
+        previous_response_s, response_s = answered_and_sent[index - 1][0], answered_and_sent[index][0]
+        if response_s <= from_s or previous_response_s >= until_s:
             continue
-        longest_s = max(longest_s, after_s - max(before_s, from_s, oldest_waiting_s[index]))
+        longest_s = max(longest_s, response_s - max(previous_response_s, from_s, oldest_waiting_s[index]))
     return longest_s if longest_s >= STALL_MIN_S else 0.0
 
 
@@ -122,15 +123,15 @@ class OffsetWatcher:
 
     def decider_of(self, partition: int) -> str | None:
         """Return the process that last advanced the partition."""
-        latest = (0.0, "")
+        latest_time_and_name = (0.0, "")
         for name, samples in self.samples.items():
-            moved_s = 0.0
+            advanced_s = 0.0
             for before, after in pairwise(samples):
                 if after.offsets.get(partition, -1) > before.offsets.get(partition, -1):
-                    moved_s = after.at_s
-            if moved_s:
-                latest = max(latest, (moved_s, name))
-        return latest[1] or None
+                    advanced_s = after.at_s
+            if advanced_s:
+                latest_time_and_name = max(latest_time_and_name, (advanced_s, name))
+        return latest_time_and_name[1] or None
 
     def progress_times(self, partition: int) -> list[float]:
         """Return the times at which the partition's offset reached a new maximum in any process."""
@@ -149,10 +150,10 @@ class OffsetWatcher:
 
     def pause_of(self, partition: int, from_s: float, until_s: float) -> float:
         """Return the longest time without progress that began before `until_s`, counted from `from_s`."""
-        moves = self.progress_times(partition)
+        progress_s = self.progress_times(partition)
         gaps = (
             after_s - max(before_s, from_s)
-            for before_s, after_s in pairwise(moves)
+            for before_s, after_s in pairwise(progress_s)
             if after_s > from_s and before_s < until_s
         )
         return max(gaps, default=0.0)

@@ -46,14 +46,17 @@ _RATE_WITH_BUYERS: Final = 0.05
 _BROWSER_SHARE: Final = 0.125
 _EXAMPLES: Final = 10
 _MIX: Final = Mix(impatient=0.35)
+"""The request mix. Impatient clients send `Prefer: wait=0`, so their responses measure intake alone."""
 
 StatusCallback = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rehearsal:
-    """The load of a rehearsal: `rate_per_s` people in total over `events` events, for `warm_s` before the
-    fault and `after_s` after healing."""
+    """The load of a rehearsal: `rate_per_s` people per second, spread over `events` events.
+
+    The load starts `warm_up_s` before the fault and ends `cool_down_s` after healing.
+    """
 
     rate_per_s: float = 40.0
     events: int = 6
@@ -131,60 +134,60 @@ async def _under_load(
         for options, is_paid in zip(_loads(stage, fault, browsing), (False, True), strict=True)
         if not fault.is_total
     ]
-    moments, money_violations = Moments(), list[str]()
+    timeline, money_violations = Moments(), list[str]()
     try:
         await started.wait_for([*loads, *browser_loads])
         report_status("load runs")
         await asyncio.sleep(rehearsal.warm_s)
         context.partitions = _busy_partitions(offsets)
-        moments.record_log_sizes(cluster)
-        moments.struck_s = time.monotonic()
+        timeline.record_log_sizes(cluster)
+        timeline.struck_s = time.monotonic()
         await asyncio.to_thread(fault.inject, context)
-        moments.done_s = time.monotonic()
+        timeline.done_s = time.monotonic()
         report_status(
             f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.description}"
         )
         await (asyncio.sleep(fault.hold_s) if buyers is None else buyers.run_for(fault.hold_s))
-        moments.healing_s = time.monotonic()
+        timeline.healing_s = time.monotonic()
         await asyncio.to_thread(fault.heal, context)
-        moments.healed_s = time.monotonic()
+        timeline.healed_s = time.monotonic()
         report_status("healed; waiting until everybody is answered and told")
         if buyers is not None:
             money_violations = await buyers.violations()
-            moments.settled_s = time.monotonic()
+            timeline.settled_s = time.monotonic()
         reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*browser_loads)
         try:
-            await _wait_until_ready(cluster, heal=context)
+            await _wait_until_ready(cluster, after_fault=True)
         except ClusterError as error:
-            moments.absent = f"not all came back: {error}".partition("\n")[0]
-        moments.ready_s = time.monotonic()
+            timeline.absent = f"not all came back: {error}".partition("\n")[0]
+        timeline.ready_s = time.monotonic()
     finally:
         for task in (*loads, *browser_loads, watcher):
             task.cancel()
         await asyncio.gather(*loads, *browser_loads, watcher, return_exceptions=True)
     report_status("auditing")
     audit_report = await asyncio.to_thread(audit, cluster)
-    result = _evaluate(fault, context, moments, reports, browser_reports, audit_report)
+    result = _evaluate(fault, context, timeline, reports, browser_reports, audit_report)
     if buyers is None:
         return result
     return replace(
         result,
         buyers=len(buyers.all),
-        settled_after_s=moments.settled_s - moments.healed_s,
+        settled_after_s=timeline.settled_s - timeline.healed_s,
         checks=result.checks | {MONEY: len(money_violations)},
         examples=(*money_violations, *result.examples)[:_EXAMPLES],
     )
 
 
 def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOptions]:
-    cluster, hold_s = stage.cluster, fault.hold_s
+    cluster, fault_duration_s = stage.cluster, fault.hold_s
     urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
-    spools = tuple({cluster.directory / "spool"})
+    mail_directories = tuple({cluster.directory / "spool"})
     rate_per_s = rehearsal.rate_per_s / rehearsal.events
-    duration_s = rehearsal.warm_s + hold_s + rehearsal.after_s
+    duration_s = rehearsal.warm_s + fault_duration_s + rehearsal.after_s
     people = rate_per_s * duration_s
     # Enough connections for everybody who waits during the fault, first for a 202 and then by polling.
-    connections = max(_CONNECTIONS_MIN, ceil(2 * rate_per_s * (hold_s + 10)))
+    connections = max(_CONNECTIONS_MIN, ceil(2 * rate_per_s * (fault_duration_s + 10)))
     for number in range(rehearsal.events):
         first_url, *other_urls = urls[number % len(urls) :] + urls[: number % len(urls)]
         yield LoadOptions(
@@ -202,8 +205,8 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
             mix=_MIX,
             timeout_s=_REQUEST_TIMEOUT_S,
             wait_s=_WAIT_S,
-            patience_s=hold_s + PATIENCE_S,
-            spools=spools,
+            patience_s=fault_duration_s + PATIENCE_S,
+            spools=mail_directories,
             telling_s=_MAIL_TIMEOUT_S,
         )
 
@@ -219,7 +222,7 @@ def _busy_partitions(offsets: OffsetWatcher) -> list[int]:
     return sorted(partition for partition in partitions if len(offsets.progress_times(partition)) > 2)
 
 
-async def _wait_until_ready(cluster: LocalCluster, heal: FaultContext | None = None) -> None:
+async def _wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False) -> None:
     """Restart any stopped nodes, and wait until all nodes are ready."""
     nodes = cluster.plan.nodes
     deadline_s = time.monotonic() + READY_S
@@ -234,45 +237,47 @@ async def _wait_until_ready(cluster: LocalCluster, heal: FaultContext | None = N
         else:
             break
         await asyncio.sleep(_READY_RETRY_S)
-    if heal is not None:
+    if after_fault:
         await asyncio.sleep(_READY_RETRY_S)  # allow another metrics sample of the recovered nodes
 
 
 def _evaluate(
     fault: Fault,
     context: FaultContext,
-    moments: Moments,
+    timeline: Moments,
     reports: Sequence[LoadReport],
     browser_reports: Sequence[BrowserReport],
     audit_report: dict[str, Any],
 ) -> Result:
     histories = [report.history for report in reports]
-    from_s, until_s = moments.struck_s, moments.healing_s
+    from_s, until_s = timeline.struck_s, timeline.healing_s
     if fault.goal_s is None:
-        until_s = moments.healed_s
+        until_s = timeline.healed_s
     decision_stalls_s = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
     intake_stalls_s = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]
     offset_stalls_s = [
         context.offsets.pause_of(partition, from_s, until_s) for partition in context.partitions
     ]
-    findings = dict.fromkeys(CHECKS, 0)
+    violation_counts = dict.fromkeys(CHECKS, 0)
     examples: list[str] = []
     visits = [visit for report in browser_reports for visit in report.visits]
-    findings[NO_TICKET] = sum(visit.result is not Seen.TICKET for visit in visits)
+    violation_counts[NO_TICKET] = sum(visit.result is not Seen.TICKET for visit in visits)
     for report in [*reports, *(report.orders for report in browser_reports)]:
         for finding in report.findings:
-            findings[finding.check] += finding.breaches
+            violation_counts[finding.check] += finding.breaches
             examples += [f"{finding.check}: {text}" for text in finding.examples]
-    last_s = max((done_s for history in histories for _, done_s in decision_times(history)), default=from_s)
-    evidence, violations = fencing_evidence(context, moments)
-    violations += [moments.absent] if moments.absent else []
+    last_decision_s = max(
+        (done_s for history in histories for _, done_s in decision_times(history)), default=from_s
+    )
+    evidence, violations = fencing_evidence(context, timeline)
+    violations += [timeline.absent] if timeline.absent else []
     hand_over_s = context.offsets.hand_over_s(from_s, until_s)
     recovery_s = hand_over_s if fault.measure is Measure.HAND_OVER else max(decision_stalls_s)
     return Result(
         fault=fault.name,
         journeys=len(visits),
         longest_wait_s=longest_wait_s(visits),
-        after_recovery_s=wait_after_s(visits, moments.healed_s if fault.lasts else from_s + recovery_s),
+        after_recovery_s=wait_after_s(visits, timeline.healed_s if fault.lasts else from_s + recovery_s),
         hand_over_s=hand_over_s,
         deciding_s=max(decision_stalls_s, default=0.0),
         intake_s=max(intake_stalls_s, default=0.0),
@@ -280,13 +285,13 @@ def _evaluate(
         measure=fault.measure,
         goal_s=fault.goal_s,
         stalled_events=sum(pause_s > 0 for pause_s in decision_stalls_s),
-        answered_after_s=max(0.0, last_s - moments.healed_s),
-        ready_after_s=moments.ready_s - moments.healed_s,
+        answered_after_s=max(0.0, last_decision_s - timeline.healed_s),
+        ready_after_s=timeline.ready_s - timeline.healed_s,
         people=sum(report.people for report in reports),
         commands=sum(len(history.commands) for history in histories),
         repeated=sum(report.repeated for report in reports),
         followed=sum(report.followed for report in reports),
-        checks=findings,
+        checks=violation_counts,
         examples=tuple([*examples, *violations][:_EXAMPLES]),
         audit=str(audit_report.get("verdict", "no verdict")),
         audit_reason=str(audit_report.get("reason", "")),

@@ -29,6 +29,9 @@ CHECKS: Final = (
     *_NOTICED, "doubled", "out of order", "oversold", "unanswered", "untold", "untrue", "unread", NO_TICKET,
     MONEY,
 )  # fmt: skip
+"""The names of the checks. "untold" counts missing or surplus mails, "untrue" pages that showed a wrong
+result, and "unread" exports that failed and so could not be verified.
+"""
 _AFTER_RECOVERY_GOAL_S: Final = 5.0
 _STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
 BEGIN: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
@@ -62,9 +65,12 @@ class Result:
     people: int = 0
     buyers: int = 0
     settled_after_s: float = 0.0
+    """The time from removing the fault to the end of the check of the buyers' payments."""
     commands: int = 0
     repeated: int = 0
+    """The number of retries with the same idempotency key."""
     followed: int = 0
+    """The number of polls after a 202 response."""
     checks: dict[str, int] = field(default_factory=dict)
     """The number of violations, by check."""
     examples: tuple[str, ...] = ()
@@ -186,7 +192,7 @@ def print_result(result: Result, console: Console) -> None:
 
 
 def print_table(results: Sequence[Result], console: Console) -> None:
-    """Print by fault the worst times in seconds, and what buyers noticed."""
+    """Print a table with each fault's worst times and its impact on browser users."""
     table = Table(box=SIMPLE_HEAD, padding=0, show_edge=False)
     table.add_column("fault", overflow="fold")
     for name in ("n", "took", "goal", "error\npages", "lost", "longest\nwait", "after\nrecovery", "verdict"):

@@ -89,7 +89,7 @@ class Shop:
         return dict(response.json()) if response.content else {}
 
     async def until(self, attempt: Callable[[], Awaitable[T | None]], failure: str) -> T:
-        """Repeat an attempt until its result is true."""
+        """Repeat `attempt` and return its first truthy result. `failure` begins the timeout's message."""
         deadline_s = time.monotonic() + self.patience_s
         while not (result := await attempt()):
             if time.monotonic() > deadline_s:

@@ -38,8 +38,8 @@ class SimBeacon:
 
     async def latest_round(self) -> int:
         latest = round_at(self._clock.now_ms() - 1000 * self.late_s)
-        is_silent = self._random.random() < SILENT_SHARE
-        await asyncio.sleep(limits.BEACON_TIMEOUT_S if is_silent else self._random.uniform(0, RESPONSE_S))
-        if is_silent:
+        times_out = self._random.random() < SILENT_SHARE
+        await asyncio.sleep(limits.BEACON_TIMEOUT_S if times_out else self._random.uniform(0, RESPONSE_S))
+        if times_out:
             raise Unavailable("the beacon does not answer")
         return latest

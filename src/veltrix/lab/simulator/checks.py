@@ -179,23 +179,23 @@ async def check_run(
         violations += missing_invoices(_final_registrations(facts))
         violations += check_cancelled_events(facts)
         violations += check_passes(facts)
-        cancelled = {
+        cancellation_offsets = {
             fact.fact.event: fact.offset for fact in facts if fact.fact.kind is FactKind.EVENT_CANCELLED
         }
-        returned = _refunded_after_cancellation(run.exchanges, cancelled)
+        refunded = _refunded_after_cancellation(run.exchanges, cancellation_offsets)
         violations += check_online(
             cluster.shop.payments(),
             _final_registrations(facts),
             late_payments(facts),
-            returned,
-            cancelled,
+            refunded,
+            cancellation_offsets,
             excused,
             confirmed_by_organizer=_confirmed_by_id(exchanges),
         )
     if cluster.invitees:
         violations += await _check_courses(run)
-    if lists := fixed_lists(run.facts):
-        violations += await _check_draws(run, lists)
+    if entry_lists := fixed_lists(run.facts):
+        violations += await _check_draws(run, entry_lists)
     return [*violations, *await _check_reserved_seats(run), *await _audit(cluster)]
 
 
@@ -227,7 +227,7 @@ async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list
         closing = next(
             fact for fact in facts if fact.fact.kind is FactKind.DRAW_CLOSED and fact.fact.event == event.id
         )
-        log = await run.cluster.engines.log.read(closing.partition, 0, sys.maxsize, 0)
+        log = await run.cluster.engines.log.read(closing.partition, 0, max_records=sys.maxsize, wait_s=0)
         secret = (event.draw.secret or "").encode()
         if any(secret in record.value for record in log if record.offset < closing.offset):
             violations.append(f"the secret of {event.id} was in the log before the list was fixed")
@@ -241,10 +241,10 @@ def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -
         for entry in exchanges
         if entry.event in lists and link_in(entry) is not None
     }
-    for event, listed in lists.items():
+    for event, entry_list in lists.items():
         mailboxes = Counter(
             emails[entry_id].partition("+")[0]
-            for entry_id, order in listed.entries.items()
+            for entry_id, order in entry_list.entries.items()
             if not order.corrected
         )
         for mailbox, entries in mailboxes.items():
@@ -252,26 +252,26 @@ def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -
                 yield f"{mailbox} has {entries} entries on the list of {event}"
         path = f"/v1/events/{event}/draw/entries"
         for read in exchanges:
-            if read.path == path and read.status == 200 and (read.answer or "") != listed.file:
+            if read.path == path and read.status == 200 and (read.answer or "") != entry_list.file:
                 yield f"{read.host} published another list of {event} at {read.sent_s:.3f} s"
 
 
 async def _check_reserved_seats(run: FinishedRun) -> list[str]:
     """Check the events with reserved seats."""
-    engines, laws, violations = run.cluster.engines, dict[str, ReservedSeatLaws](), list[str]()
+    engines, checkers, violations = run.cluster.engines, dict[str, ReservedSeatLaws](), list[str]()
     for numbered in run.facts:
         fact = numbered.fact
-        if fact.event in laws:
-            (record,) = await engines.log.read(numbered.partition, numbered.offset, 1, 0)
-            decided = await engines.ledger.decision(numbered.command)
-            is_refused = decided is None or decided[0].refusal is not None
-            violations += laws[fact.event].follow(
+        if fact.event in checkers:
+            (record,) = await engines.log.read(numbered.partition, numbered.offset, max_records=1, wait_s=0)
+            decision_and_fact = await engines.ledger.decision(numbered.command)
+            is_refused = decision_and_fact is None or decision_and_fact[0].refusal is not None
+            violations += checkers[fact.event].follow(
                 fact, None if is_refused else decode_command(record.value).body
             )
         elif fact.event_after is not None and fact.event_after.spec.hall:
-            laws[fact.event] = ReservedSeatLaws(fact.event_after.spec)
-    for event, event_laws in laws.items():
-        violations += event_laws.compare(await engines.ledger.taken_seats(event))
+            checkers[fact.event] = ReservedSeatLaws(fact.event_after.spec)
+    for event, checker in checkers.items():
+        violations += checker.compare(await engines.ledger.taken_seats(event))
     return list(dict.fromkeys(violations))
 
 
@@ -287,10 +287,10 @@ async def _check_courses(run: FinishedRun) -> list[str]:
     ]
     paths = {exchange.path for exchange in run.exchanges}  # the invitees of errands are not recorded
     for records in run.partitions.values():
-        log = await cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
+        log = await cluster.engines.log.read(records.partition, 0, max_records=sys.maxsize, wait_s=0)
         commands = {record.offset: decode_command(record.value) for record in log}
-        known = [fact for fact in records.facts if f"/v1/events/{fact.fact.event}/invitations" not in paths]
-        violations += check_admission(known, commands, cluster.invitees)
+        checked = [fact for fact in records.facts if f"/v1/events/{fact.fact.event}/invitations" not in paths]
+        violations += check_admission(checked, commands, cluster.invitees)
     return violations
 
 
@@ -321,10 +321,10 @@ def _refunded_after_cancellation(exchanges: Iterable[Exchange], cancelled: Mappi
 async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[int, int]:
     """Return by how much each accepted command changes the money of its event, by its offset."""
     accepted = {decision.offset for decision in records.decisions if decision.own_seq is not None}
-    log = await run.cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
+    log = await run.cluster.engines.log.read(records.partition, 0, max_records=sys.maxsize, wait_s=0)
     facts = {fact.seq: fact.fact for fact in records.facts}
-    own_seqs = {decision.offset: decision.own_seq or 0 for decision in records.decisions}
-    amounts, sending = dict[int, int](), set[str]()
+    result_seqs = {decision.offset: decision.own_seq or 0 for decision in records.decisions}
+    amounts, open_refunds = dict[int, int](), set[str]()
     for record in (record for record in log if record.offset in accepted):
         match decode_command(record.value).body:
             case RecordPayment(amount_minor=amount_minor):
@@ -332,23 +332,23 @@ async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[in
             case RecordRefund(amount_minor=amount_minor) | ReversePayment(amount_minor=amount_minor):
                 amounts[record.offset] = -amount_minor
             case Register(paid=True):
-                guest = facts[own_seqs[record.offset]].registration
+                guest = facts[result_seqs[record.offset]].registration
                 amounts[record.offset] = 0 if guest is None else guest.total_minor()
             case BeginRefund(refund=refund):
-                sending.add(refund)
+                open_refunds.add(refund)
             case EndRefund(refund=refund, status=status, amount_minor=amount_minor):
-                was_sending = refund in sending
-                sending.discard(refund)
+                was_open = refund in open_refunds
+                open_refunds.discard(refund)
                 if status is RefundStatus.SENT:
                     amounts[record.offset] = -amount_minor
-                elif not was_sending:
+                elif not was_open:
                     amounts[record.offset] = amount_minor
             case JoinOccurrence(handover=handover):
                 amounts[record.offset] = sum(funds.amount_minor for funds in handover.funds)
             case LeaveOccurrence():
-                left = facts[own_seqs[record.offset]].registration
-                assert left is not None and left.account and left.account.rebooked, "not rebooked"
-                amounts[record.offset] = -sum(funds.amount_minor for funds in left.account.rebooked.funds)
+                departed = facts[result_seqs[record.offset]].registration
+                assert departed is not None and departed.account and departed.account.rebooked, "not rebooked"
+                amounts[record.offset] = -sum(funds.amount_minor for funds in departed.account.rebooked.funds)
     return amounts
 
 
@@ -386,10 +386,10 @@ async def _check_answers(run: FinishedRun, transfers: Mapping[str, int]) -> list
     """Check the answers event by event, with the functions that also check load tests on real platforms."""
     violations: list[str] = []
     cancels = [exchange for exchange in run.exchanges if exchange.cancelled_link]
-    too_late = {
+    late_keys = {
         cancel.key for cancel in cancels if cancel.status == 410 and cancel.cancelled_link in transfers
     }
-    cancels = [exchange for exchange in cancels if exchange.key not in too_late]
+    cancels = [exchange for exchange in cancels if exchange.key not in late_keys]
     for event, requests in registrations_of(expand_imports(run.exchanges)).items():
         view = await run.cluster.engines.ledger.event(event)
         if view is None:
@@ -443,9 +443,9 @@ async def _history(
     is_stable = all(len(values) == 1 for values in capacities.values()) and not any(
         ticket_type.addon_to is not None for ticket_type in spec.categories
     )
-    unmodelled = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in requests}
-    unmodelled.add(f"/v1/events/{view.event.id}/actions")  # both cancel, and the history does not have them
-    is_stable = is_stable and not any(exchange.path in unmodelled for exchange in run.exchanges)
+    cancel_paths = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in requests}
+    cancel_paths.add(f"/v1/events/{view.event.id}/actions")  # the history lacks these cancellations
+    is_stable = is_stable and not any(exchange.path in cancel_paths for exchange in run.exchanges)
     versions = {
         decision.rules_version
         for decision in run.partitions[view.partition].decisions
@@ -547,7 +547,7 @@ def _appended_although_shed(
             return
         if not any(
             other.sent_s <= appended_s for other in attempts[index + 1 :]
-        ):  # perhaps in the same moment
+        ):  # `<=`, because a retry can be sent at the instant of the append
             yield (
                 f"{exchange.key} was turned away at {exchange.received_s} s, and "
                 f"{decision.command} was appended"
@@ -556,11 +556,11 @@ def _appended_although_shed(
 
 def wrong_check_ins(run: FinishedRun) -> Iterator[str]:
     """Report ticket scans, including retries, whose response contradicts the recorded decision."""
-    decided = {fact.fact.scan_id: fact for fact in run.facts if fact.fact.scan_id is not None}
+    facts_by_scan = {fact.fact.scan_id: fact for fact in run.facts if fact.fact.scan_id is not None}
     for exchange in run.exchanges:
         if exchange.scan is None or exchange.status not in (200, 409):
             continue
-        fact = decided.get(exchange.scan)
+        fact = facts_by_scan.get(exchange.scan)
         if exchange.status == 409 and fact is not None:
             yield f"{exchange.scan} was refused as {exchange.answer['type']}, and let somebody in or out"
         elif exchange.status == 200 and (fact is None or exchange.place != (fact.partition, fact.offset)):
@@ -593,13 +593,13 @@ async def readable_after_erasure(run: FinishedRun) -> list[str]:
     Log records that were not yet visible when the erasure was requested are exempt.
     """
     violations: list[str] = []
-    shown_s = run.cluster.engines.log.shown_s
+    visible_since_s = run.cluster.engines.log.shown_s
     for erasure in _erasures(run.exchanges):
         if (partition := erasure.partition) is None:
             continue
         for offset, person in await _decryptable_people(run, erasure.event, partition):
             emails = [person.email, *(guest.email for guest in person.attendees if guest is not None)]
-            if erasure.email in emails and shown_s.get((partition, offset), inf) < erasure.sent_s:
+            if erasure.email in emails and visible_since_s.get((partition, offset), inf) < erasure.sent_s:
                 violations.append(f"{erasure.email} was erased and can be read at {partition}/{offset}")
     return violations
 
@@ -635,7 +635,7 @@ async def _decryptable_people(run: FinishedRun, event: str, partition: int) -> l
     """Return the personal data of an event in the log that can still be decrypted, with its offsets."""
     engines = run.cluster.engines
     people = []
-    for record in await engines.log.read(partition, 0, sys.maxsize, 0):
+    for record in await engines.log.read(partition, 0, max_records=sys.maxsize, wait_s=0):
         envelope = decode_command(record.value)
         guests = envelope.body.guests if isinstance(envelope.body, Register) else None
         if isinstance(envelope.body, IssueInvoice):
@@ -711,9 +711,9 @@ class _Observation(NamedTuple):
     @classmethod
     def from_read(cls, read: Exchange, number: int, lost_s: Sequence[float]) -> Self:
         """Create an observation that holds until the next failover that loses writes."""
-        lost = bisect_left(lost_s, read.sent_s)
+        next_loss = bisect_left(lost_s, read.sent_s)
         assert read.received_s is not None, "the read has no response"
-        return cls(number, read.received_s, lost_s[lost] if lost < len(lost_s) else inf)
+        return cls(number, read.received_s, lost_s[next_loss] if next_loss < len(lost_s) else inf)
 
 
 def _newest(observed: Iterable[_Observation], read: Exchange) -> int:

@@ -66,6 +66,7 @@ ENGINES: Final = ("log", "ledger", "vault", "notices", "coordinator", "topics")
 RESTART_S: Final = 0.5
 STOP_S: Final = 3.0
 OLD_RELEASE: Final = 1
+"""The release before a simulated rolling upgrade. It lacks the newest version of the business rules."""
 NEW_RELEASE: Final = 2
 SECRET: Final = b"a simulated cluster's secret key"
 NDJSON: Final = "application/x-ndjson"
@@ -77,7 +78,7 @@ _DECODERS: Final[dict[bytes, Callable[[bytes], Any]]] = {
 
 
 class SimClock:
-    """A host's clock: virtual time plus a skew of `wall_ms`."""
+    """A host's clock: virtual time plus `skew_ms`."""
 
     def __init__(self, loop: SimulatedLoop) -> None:
         self._loop = loop
@@ -106,12 +107,12 @@ class _ObservedLedger(EngineLedger):
 
 
 class _ObservedNotices(MemoryNotices):
-    """A notice store that adds the ids of finished notices to the set `over`."""
+    """A notice store that adds the ids of finished notices to a shared set."""
 
-    def __init__(self, over: set[str], clock: Clock) -> None:
+    def __init__(self, finished_ids: set[str], clock: Clock) -> None:
         super().__init__(clock=clock)
         self._rows = tuple(name for name in vars(self) if name != "_clock")
-        self._over = over
+        self._over = finished_ids
         self.on_lost: Callable[[], None] = lambda: None
 
     @property
@@ -136,21 +137,21 @@ class _ObservedNotices(MemoryNotices):
         rows["_entries"] = entries = {name: copy(entry) for name, entry in self._entries.items()}
         rows["_live"] = {name: entries[name] for name in self._live}
         rows["_jobs"] = {place: copy(job) for place, job in self._jobs.items()}
-        return {**rows, "_over": set(self._over)}
+        return {**rows, "_finished_ids": set(self._over)}
 
     def lose_since(self, mark: dict[str, Any]) -> None:
         """Revert to the snapshot `mark`, as in a failover to a lagging standby."""
-        over = mark.pop("_over")
-        self._over.intersection_update(over)
+        finished_ids = mark.pop("_finished_ids")
+        self._over.intersection_update(finished_ids)
         vars(self).update(mark)
         self.on_lost()
 
     async def finish(self, results: Sequence[Result]) -> int:
-        """Record delivery results, and add the notices with a final result to `over`."""
-        before = {result.notice: self.fence_of(result.notice) for result in results}
+        """Record delivery results, and remember the notices whose result is final."""
+        fences_before = {result.notice: self.fence_of(result.notice) for result in results}
         recorded = await super().finish(results)
         for result in results:
-            if result.next_ms is None and before[result.notice] == result.fence:
+            if result.next_ms is None and fences_before[result.notice] == result.fence:
                 self._over.add(result.notice)
         return recorded
 

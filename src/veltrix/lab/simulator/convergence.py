@@ -59,7 +59,7 @@ async def _other_work(cluster: Cluster) -> str:
     """Describe unfinished mail, payment or draw work, or return "" if there is none."""
     notices: Any = cluster.engines.notices
     ledger = cluster.engines.ledger
-    if notices.open or await cluster.notification_settings.actions((await notices.progress()).seq, 1):
+    if notices.open or await cluster.notification_settings.actions((await notices.progress()).seq, limit=1):
         return "unsent mails"
     if cluster.mail_provider is not None and cluster.mail_provider.reports_pending:
         return "bounces on their way"

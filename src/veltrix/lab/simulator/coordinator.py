@@ -1,8 +1,7 @@
 """A simulated, unreliable coordinator (etcd in production), and its client for the `Coordinator` port.
 
-Processes (members) queue for a resource, such as a log partition. The first member with a valid lease owns it
-under a new term, which serves as a fencing token. A "ticket" here is the number of a member's request, not an
-event ticket.
+Processes (members) queue claims for a resource, such as a log partition. The first member with a valid lease
+owns the resource under a new term, which serves as a fencing token.
 
 Notifications may be late or lost; the next lease renewal then delivers the state. A lease can expire without
 its holder noticing, and only the ledger's check of the term stops such a holder. No lease expires while the
@@ -78,26 +77,31 @@ class Elections:
             for resource in claim.resources:
                 self._queues.setdefault(resource, []).append(claim)
             for resource in claim.resources:
-                self._elect(resource, quietly=claim)
+                self._elect(resource, requester=claim)
         reply((stored.granted, stored.term), None)
 
-    def leave(self, member: str, ticket: int, reply: Reply) -> None:
+    def leave(self, member: str, claim_id: int, reply: Reply) -> None:
         """Leave the queues, or release what was granted."""
-        claim = self._claims.pop((member, ticket), None)
+        claim = self._claims.pop((member, claim_id), None)
         if claim is not None:
             self._remove(claim)
         reply(None, None)
 
-    def renew(self, member: str, tickets: frozenset[int], newest: int, reply: Reply) -> None:
-        """Extend the member's lease and reply with the state of its tickets. Tickets that the member no
-        longer knows are released: it gave up waiting, and that message was lost."""
-        claims = {ticket: claim for (name, ticket), claim in self._claims.items() if name == member}
-        for ticket in sorted(claims.keys() - tickets):
-            if ticket <= newest:
-                self._remove(self._claims.pop((member, ticket)))
+    def renew(self, member: str, claim_ids: frozenset[int], newest_claim_id: int, reply: Reply) -> None:
+        """Extend the member's lease, and reply with the state of its claims.
+
+        Claims up to `newest_claim_id` that the member no longer lists are released: the member withdrew them,
+        and that message was lost.
+        """
+        claims = {claim_id: claim for (name, claim_id), claim in self._claims.items() if name == member}
+        for claim_id in sorted(claims.keys() - claim_ids):
+            if claim_id <= newest_claim_id:
+                self._remove(self._claims.pop((member, claim_id)))
         self._renew(member)
         states = {
-            ticket: (claim.granted, claim.term) for ticket, claim in claims.items() if ticket in tickets
+            claim_id: (claim.granted, claim.term)
+            for claim_id, claim in claims.items()
+            if claim_id in claim_ids
         }
         reply(states, None)
 
@@ -142,10 +146,10 @@ class Elections:
         for resource in freed:
             self._elect(resource)
 
-    def _elect(self, resource: str, quietly: Claim | None = None) -> None:
+    def _elect(self, resource: str, requester: Claim | None = None) -> None:
         """Grant a free resource to the first claim in its queue.
 
-        The claim `quietly` is not notified, because it gets the grant in a direct reply.
+        The claim `requester` is not notified, because it gets the grant in a direct reply.
         """
         queue = self._queues[resource]
         if not queue or queue[0].granted:
@@ -156,7 +160,7 @@ class Elections:
         for other in claim.resources:
             if other != resource:
                 self._queues[other].remove(claim)
-        if claim is not quietly:
+        if claim is not requester:
             self._notify(claim, resource)
 
     def _notify(self, claim: Claim, resource: str) -> None:
@@ -200,29 +204,29 @@ class SimCoordinator:
         self._check_open()
         if self._renewing is None:
             self._renewing = asyncio.create_task(self._renew(), name="lease")
-        ticket = self._newest = next(self._tickets)
+        claim_id = self._newest = next(self._tickets)
         process = CURRENT_PROCESS.get(self._network.loop.outside)
-        claim = Claim(self._member, ticket, process, self._on_notification, tuple(resources))
+        claim = Claim(self._member, claim_id, process, self._on_notification, tuple(resources))
         try:
             while True:
                 resource, term = await self._enter(claim)
                 if resource:
-                    grant = self._grants[ticket] = Grant(resource, term, self._member)
+                    grant = self._grants[claim_id] = Grant(resource, term, self._member)
                     return grant
         except BaseException:
-            self._withdraw_claim(ticket)
+            self._withdraw_claim(claim_id)
             raise
         finally:
-            self._waiting.pop(ticket, None)
+            self._waiting.pop(claim_id, None)
 
     async def release(self, grant: Grant) -> None:
         """Release a grant. If the message is lost, the next renewal repeats it, or the lease expires."""
         grant.lost.set()
-        for ticket, held in list(self._grants.items()):
+        for claim_id, held in list(self._grants.items()):
             if held is grant:
-                del self._grants[ticket]
+                del self._grants[claim_id]
                 try:
-                    await self._call(self._elections.leave, self._member, ticket)
+                    await self._call(self._elections.leave, self._member, claim_id)
                 except OutcomeUnknown as error:
                     raise Unavailable(str(error)) from error
 
@@ -261,35 +265,38 @@ class SimCoordinator:
             return waiting.result() if waiting.done() else ("", NO_TERM)
         return granted if granted[0] else await waiting
 
-    def _withdraw_claim(self, ticket: int) -> None:
+    def _withdraw_claim(self, claim_id: int) -> None:
         """Leave the queues. If this message is lost, the next renewal repeats it."""
         self._network.begin(
-            self._elections.server, self._elections.leave, self._member, ticket, writes=True
+            self._elections.server, self._elections.leave, self._member, claim_id, writes=True
         ).add_done_callback(_discard_result)
 
-    def _on_notification(self, ticket: int, resource: str, term: Term) -> None:
+    def _on_notification(self, claim_id: int, resource: str, term: Term) -> None:
         """Handle a grant, or, if `resource` is empty, the loss of a grant or of a place in the queue."""
-        waiting = self._waiting.get(ticket)
+        waiting = self._waiting.get(claim_id)
         if waiting is not None and not waiting.done():
             waiting.set_result((resource, term))
-        elif not resource and ticket in self._grants:
-            self._grants[ticket].lost.set()
+        elif not resource and claim_id in self._grants:
+            self._grants[claim_id].lost.set()
 
     async def _renew(self) -> None:
-        """Renew the lease regularly and notice lost grants. A missing answer alone loses nothing."""
+        """Renew the lease regularly and detect lost grants.
+
+        A failed renewal does not mark a grant as lost.
+        """
         while True:
             await asyncio.sleep(LEASE_TTL_S / 3)
-            tickets = frozenset([*self._waiting, *self._grants])
-            if not tickets:
+            claim_ids = frozenset([*self._waiting, *self._grants])
+            if not claim_ids:
                 continue
             try:
-                states = await self._call(self._elections.renew, self._member, tickets, self._newest)
+                states = await self._call(self._elections.renew, self._member, claim_ids, self._newest)
             except (Unavailable, OutcomeUnknown):
                 continue
-            for ticket in tickets:
-                resource, term = states.get(ticket, ("", NO_TERM))
-                if resource or ticket not in states:
-                    self._on_notification(ticket, resource, term)
+            for claim_id in claim_ids:
+                resource, term = states.get(claim_id, ("", NO_TERM))
+                if resource or claim_id not in states:
+                    self._on_notification(claim_id, resource, term)
 
     async def _call(self, handle: Callable[..., None], *args: Any) -> Any:
         return await self._network.begin(self._elections.server, handle, *args, writes=True)

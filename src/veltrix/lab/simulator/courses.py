@@ -41,15 +41,21 @@ def _times(minute: int) -> dict[str, str]:
 
 
 def _course_body(random: Dice, slug: str, minute: int) -> dict[str, Any]:
-    """Return a random course whose first day ends at `minute`, or starts an hour after it."""
-    first = random.choice([minute + 60, minute - 1])
-    later = [minute + (50 if first < minute else 100), *(minute + 600 * day for day in range(2, DAYS))]
+    """Return a random course whose first day ends at `minute`, or starts an hour after it.
+
+    `minute` counts from the start of the simulation. Reminders are due one hour before a day starts.
+    """
+    first_start_minute = random.choice([minute + 60, minute - 1])
+    later_start_minutes = [
+        minute + (50 if first_start_minute < minute else 100),
+        *(minute + 600 * day for day in range(2, DAYS)),
+    ]
     admission = random.choice(["anybody", "approval", "approval of dining", "invitation"])
     return {
         "slug": slug,
         "title": "Course",
         "time_zone": "UTC",
-        "days": [_times(start) for start in (first, *later)],
+        "days": [_times(start) for start in (first_start_minute, *later_start_minutes)],
         "reminders": [1],
         "venue": "Studio",
         "join_url": f"https://meet.example.org/{slug}",

@@ -64,13 +64,13 @@ def _event(random: Dice, slug: str, draw: dict[str, Any], *, is_paid: bool) -> d
 
 def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tuple[str, str, Any]]:
     """Return the (method, path, body) of the requests that an organizer could make during a draw."""
-    path, order = f"/v1/events/{event}", f"/v1/registrations/{entry['id']}"
+    event_path, order_path = f"/v1/events/{event}", f"/v1/registrations/{entry['id']}"
     ticket_number, ticket_type = (
         {"seat": entry["seats"][0]["number"]},
         {"category": random.choice(TICKET_TYPES)},
     )
     friend = {"contact": {"name": "Flo", "email": f"friend{number}@example.org"}}
-    status = "cancel" if random.random() < 0.05 else random.choice(["open", "open", "close"])
+    status_action = "cancel" if random.random() < 0.05 else random.choice(["open", "open", "close"])
     without_body = (
         "cancel",
         "confirm",
@@ -82,22 +82,22 @@ def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tu
         "invoices",
     )
     return [
-        ("PATCH", path, {"pools": _pools(random)}),
-        ("PATCH", path, {"waitlist": {"mode": random.choice(["strict", "skip"])}}),
-        ("POST", f"{path}/{status}", None),
-        ("DELETE", path, None),
-        ("POST", f"{path}/registrations", friend | {"seats": [ticket_type]}),
-        ("POST", f"{path}/walk-ins", ticket_type | {"scan_id": f"walk-in-{number}"}),
-        ("PATCH", order, friend),
-        ("PATCH", order, {"contact": {"name": "Flo"}}),
-        ("POST", f"{order}/transfer", friend),
-        ("POST", f"{order}/move", ticket_number | ticket_type),
-        ("POST", f"{order}/addons", ticket_number | ticket_type),
-        ("POST", f"{order}/seats", ticket_type),
-        ("POST", f"{order}/cancel", ticket_number),
-        ("POST", f"{order}/extend", {"ttl_s": 600}),
-        ("POST", f"{order}/payments", {"amount_minor": TICKET_MINOR}),
-        *(("POST", f"{order}/{action}", {}) for action in without_body),
+        ("PATCH", event_path, {"pools": _pools(random)}),
+        ("PATCH", event_path, {"waitlist": {"mode": random.choice(["strict", "skip"])}}),
+        ("POST", f"{event_path}/{status_action}", None),
+        ("DELETE", event_path, None),
+        ("POST", f"{event_path}/registrations", friend | {"seats": [ticket_type]}),
+        ("POST", f"{event_path}/walk-ins", ticket_type | {"scan_id": f"walk-in-{number}"}),
+        ("PATCH", order_path, friend),
+        ("PATCH", order_path, {"contact": {"name": "Flo"}}),
+        ("POST", f"{order_path}/transfer", friend),
+        ("POST", f"{order_path}/move", ticket_number | ticket_type),
+        ("POST", f"{order_path}/addons", ticket_number | ticket_type),
+        ("POST", f"{order_path}/seats", ticket_type),
+        ("POST", f"{order_path}/cancel", ticket_number),
+        ("POST", f"{order_path}/extend", {"ttl_s": 600}),
+        ("POST", f"{order_path}/payments", {"amount_minor": TICKET_MINOR}),
+        *(("POST", f"{order_path}/{action}", {}) for action in without_body),
     ]
 
 
@@ -135,8 +135,8 @@ class Draws:
             self._timestamp_in(FAULTS_BEGIN_S + random.uniform(2, 7)),
         )
         for number, closes_at in enumerate(closings):
-            terms = {"closes_at": closes_at, "beacon": number == 0 or random.random() < 0.25}
-            spec = _event(random, f"draw-{number}", terms, is_paid=cluster.shop is not None)
+            draw_settings = {"closes_at": closes_at, "beacon": number == 0 or random.random() < 0.25}
+            spec = _event(random, f"draw-{number}", draw_settings, is_paid=cluster.shop is not None)
             event = (await ask("POST", "/v1/events", spec, self._headers))["id"]
             await ask("POST", f"/v1/events/{event}/open", None, self._headers)
             self._entries[event] = []

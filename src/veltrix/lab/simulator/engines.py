@@ -126,7 +126,7 @@ class SimLog:
             del call
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        """Return (first, next) of the visible records."""
+        """Return the first offset and the end offset of the visible records."""
         self._check_open()
         result: tuple[int, int] = await self._network.begin(
             self._server, self._engine.ends, partition, writes=False
@@ -189,7 +189,7 @@ class SimLedger:
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Store how far facts are published."""
+        """Store the sequence number up to which the partition's facts have been published."""
         await self._write_idempotent(lambda: self._ledger.relayed(partition, term, seq, times))
 
     async def due(
@@ -345,7 +345,7 @@ class SimLedger:
             raise Unavailable("the connection was reset before anything was sent")
         if behaviour.serialization and self._random.random() < behaviour.serialization:
             raise Unavailable("could not serialize access due to concurrent update")
-        reset = behaviour.reset_after and self._random.random() < behaviour.reset_after
+        loses_response = behaviour.reset_after and self._random.random() < behaviour.reset_after
         if behaviour.rolled_back and self._random.random() < behaviour.rolled_back:
             raise OutcomeUnknown("the connection was reset while it was being committed")
         late_s = 0.0
@@ -356,7 +356,7 @@ class SimLedger:
             return await operation(), ledger.version
 
         result, version = await self._network.ask(self._server, write, writes=True, late_s=late_s)
-        if reset:
+        if loses_response:
             raise OutcomeUnknown("the connection was reset while it was being committed")
         self._seen_version = max(self._seen_version, version)
         return result
@@ -367,7 +367,7 @@ class SimLedger:
 
 
 class Remote:
-    """An adapter in memory, behind the network. Every method that is not in `_READS` counts as a write."""
+    """An in-memory adapter behind the network. Methods that are not in `_READ_METHODS` count as writes."""
 
     def __init__(self, network: Network, server: Server, adapter: object) -> None:
         self._network = network

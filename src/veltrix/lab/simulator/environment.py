@@ -119,9 +119,9 @@ _ALL_RULES: Final = tuple(decider.RULES.values())
 class _RulesByRelease(Mapping[int, Any]):
     """The rules that the current host's release knows."""
 
-    def __init__(self, rules: Mapping[int, Any], old: set[str]) -> None:
+    def __init__(self, rules: Mapping[int, Any], old_release_hosts: set[str]) -> None:
         self._rules = rules
-        self._old = old
+        self._old = old_release_hosts
 
     def __getitem__(self, version: int) -> Any:
         if version == NEWEST and len(self._rules) > 1:
@@ -138,17 +138,17 @@ class _RulesByRelease(Mapping[int, Any]):
 
 
 @contextmanager
-def releases(old: set[str]) -> Generator[None]:
-    """Simulate two releases: hosts named in `old` do not know the newest rules version.
+def releases(old_release_hosts: set[str]) -> Generator[None]:
+    """Simulate two releases: hosts named in `old_release_hosts` do not know the newest rules version.
 
     The services look the rules up in module attributes, which are replaced for the time of a run.
     """
-    known: Any = _RulesByRelease(decider.RULES, old)
+    rules_by_release: Any = _RulesByRelease(decider.RULES, old_release_hosts)
     modules: tuple[Any, ...] = (decider, veltrix.processing.processor)
     rules = decider.RULES
     try:
         for module in modules:
-            module.RULES = known
+            module.RULES = rules_by_release
         yield
     finally:
         for module in modules:
@@ -180,7 +180,7 @@ def draw_bounds(random: Random) -> dict[str, float]:
 
 
 @contextmanager
-def override_limits(bounds: Mapping[str, float]) -> Generator[None]:
+def override_limits(overrides: Mapping[str, float]) -> Generator[None]:
     """Override limits in all rules versions.
 
     This must also cover the run's audit, which replays the decisions.
@@ -189,16 +189,16 @@ def override_limits(bounds: Mapping[str, float]) -> Generator[None]:
     originals = [
         (module, name, getattr(module, name))
         for module in modules
-        for name in bounds
+        for name in overrides
         if hasattr(module, name)
     ]
     try:
         for module, name, _ in originals:
-            setattr(module, name, bounds[name])
+            setattr(module, name, overrides[name])
         yield
     finally:
-        for module, name, bound in originals:
-            setattr(module, name, bound)
+        for module, name, original in originals:
+            setattr(module, name, original)
 
 
 SHARES: Final = (0.01, 0.05, 0.25)
@@ -206,10 +206,10 @@ SHARES: Final = (0.01, 0.05, 0.25)
 
 
 class Buggify:
-    """Implements the hooks `buggify` and `sometimes` during a run.
+    """Implements two hooks: `buggify` forces a rare path, and `sometimes` counts that a place was reached.
 
-    A random half of the sites is active, each with its own probability. `only` restricts the sites further,
-    and `calm` disables them all.
+    A random half of the `buggify` sites is active, each with its own probability. `only` restricts them
+    further.
     """
 
     def __init__(self, random: Random, only: Collection[str] | None = None) -> None:
@@ -224,11 +224,11 @@ class Buggify:
     def activated(self, site: str) -> bool:
         """Return whether the current host takes the rare path at this site. Code outside of hosts never
         does."""
-        share = self.shares.get(site)
-        if share is None:
+        probability = self.shares.get(site)
+        if probability is None:
             assert site in simulated.SITES, f"site {site!r} is not in the table"
             return False
-        if self.calm or CURRENT_PROCESS.get(None) is None or self._streams[site].random() >= share:
+        if self.calm or CURRENT_PROCESS.get(None) is None or self._streams[site].random() >= probability:
             return False
         self.reached[site] += 1
         return True

@@ -31,13 +31,17 @@ class Step(msgspec.Struct, forbid_unknown_fields=True):
     body: Any = None
     public: bool = False
     keep: dict[str, Any] = {}
+    """Values to store for later steps, by placeholder name."""
     at_provider: dict[str, str] = {}
+    """Methods to call on the simulated payment provider afterwards, each with its argument."""
     at_most: dict[str, int] = {}
+    """Upper limits for numbers or list lengths in the response, which detect duplicate effects."""
 
 
 class Script(msgspec.Struct):
     values: dict[str, Any]
     parts: dict[str, list[Step | str]]
+    """Named sequences of steps, which errands include by name."""
     errands: dict[str, list[Step | str]]
 
     def steps(self, name: str) -> Iterator[Step]:
@@ -114,11 +118,12 @@ class Errands:
             return [self._resolve(value, values) for value in template]
         if not isinstance(template, str):
             return template
-        if whole := _PLACEHOLDER.fullmatch(template):
-            return self._resolve(self._look_up(whole[1], values), values)
+        if full_match := _PLACEHOLDER.fullmatch(template):
+            return self._resolve(self._look_up(full_match[1], values), values)
         return _PLACEHOLDER.sub(lambda match: str(self._look_up(match[1], values)), template)
 
     def _look_up(self, path: str, values: dict[str, Any]) -> Any:
+        """Return a placeholder's value: a dotted path into `values`, or one of two tokens taken from URLs."""
         if path == "mailed_proof":
             mail = [
                 mail for mail in self._cluster.mailbox.sent.values() if mail.recipient == values["mailbox"]

@@ -21,7 +21,7 @@ NO_KEY: Final = "no key, request"
 BUYER: Final = "buyer"
 """The client that pays online. It gives up after a few tries."""
 ERRAND_KEY: Final = "errand-"
-"""The prefix of errands' idempotency keys. Other clients leave their registrations alone."""
+"""The prefix of the idempotency keys of `errands.py`. Other clients leave those registrations alone."""
 _OVERLOAD_CODES: Final = ("overloaded", "event_busy")
 RECENT_REGISTRATIONS_MAX: Final = 60
 """How many recent registrations are remembered for clients that need one."""
@@ -41,7 +41,7 @@ class Exchange:
     method: str
     path: str
     key: str
-    """The idempotency key, or a unique placeholder that begins with `NO_KEY`."""
+    """The idempotency key, or a unique placeholder that begins with `NO_KEY_PREFIX`."""
     body: Any
     sent_s: float
     public: bool = True
@@ -178,18 +178,18 @@ def attempts_of(requests: Sequence[Exchange], cancels: Iterable[Exchange]) -> tu
     even if it was sent later.
     """
     by_key: dict[str, list[Exchange]] = defaultdict(list)
-    links: dict[str, Exchange] = {}
+    creations_by_link: dict[str, Exchange] = {}
     for exchange in requests:
         by_key[exchange.key].append(exchange)
         if exchange.status in (200, 201) and isinstance(exchange.answer, dict) and "link" in exchange.answer:
-            links.setdefault(exchange.answer["link"], exchange)
+            creations_by_link.setdefault(exchange.answer["link"], exchange)
     attempts = [attempt for exchanges in by_key.values() for attempt in _attempts_of_key(exchanges)]
-    by_cancel: dict[str, list[Exchange]] = defaultdict(list)
+    cancellations_by_key: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in cancels:
-        if exchange.cancelled_link in links:
-            by_cancel[exchange.key].append(exchange)
-    for exchanges in by_cancel.values():
-        creation = links[str(exchanges[0].cancelled_link)]
+        if exchange.cancelled_link in creations_by_link:
+            cancellations_by_key[exchange.key].append(exchange)
+    for exchanges in cancellations_by_key.values():
+        creation = creations_by_link[str(exchanges[0].cancelled_link)]
         for index, exchange in enumerate(exchanges):
             attempt = _attempt(
                 exchange,

@@ -67,7 +67,7 @@ FEATURES: Final = {
 }
 """The optional features of a run, and the share of seeds that have each.
 
-- `holders`: people change their registrations. More can be checked in the other runs.
+- `holders`: people change their registrations. Runs without such changes allow stricter checks.
 - `guests`: contacts name their guests, who have data of their own under the newest rules, and organizers
   often erase people.
 - `conference`: events have workshops, codes and payments.
@@ -88,7 +88,11 @@ _REQUIRED_FEATURE: Final = {"online": "conference"} | dict.fromkeys(
 )
 DISASTERS_SHARE: Final = 0.15
 FIRST_DISASTER_SEED: Final = 10_000
-"""Lower seeds have no disaster, courses or draws: tests and recordings rely on what they do."""
+"""The first seed that can have a disaster, courses or draws.
+
+Each newer feature starts at a higher seed, so that the runs of lower seeds, on which tests and recordings
+rely, stay the same.
+"""
 FIRST_QUOTA_SEED: Final = 20_000
 FIRST_SLOTS_SEED: Final = 30_000
 FIRST_RESERVED_SEATS_SEED: Final = 40_000
@@ -170,17 +174,17 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         sites = tuple(cluster.buggify.shares.items())
         for disaster in features_of(seed).intersection(DISASTERS):
             return draw_disaster_plan(seed, seconds, disaster, nemesis.draw(seconds), sites)
-        bounds = draw_bounds(cluster.chance.stream("bounds"))
+        lowered_limits = draw_bounds(cluster.chance.stream("bounds"))
         conference = "conference" in features_of(seed)
         if conference:
-            bounds.setdefault("PAYMENT_DAY_S", 5)  # otherwise no hold would expire during the run
+            lowered_limits.setdefault("PAYMENT_DAY_S", 5)  # otherwise no hold would expire during the run
         strikes, visits = nemesis.draw(seconds), draw_visits(seed, seconds)
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
-            bounds |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
+            lowered_limits |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
         if features_of(seed) & {"courses", "draws", "slots", "spots", "errands"}:
             strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
-        return Plan(seed, seconds, strikes, visits, sites, tuple(bounds.items()), conference)
+        return Plan(seed, seconds, strikes, visits, sites, tuple(lowered_limits.items()), conference)
 
     return _run(seed, tracing, draw_plan)
 
@@ -206,8 +210,10 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     loop.environment.append(lambda: override_limits(dict(plan.bounds)))
     with timeline.listening(cluster.defects, tracing=tracing):
         try:
-            play, limit_s = (run_disaster, DISASTER_MAX_S) if plan.disaster else (_run_and_check, RUN_MAX_S)
-            simulation = play(cluster, nemesis, plan, recorder, observer, mailbox)
+            simulate, limit_s = (
+                (run_disaster, DISASTER_MAX_S) if plan.disaster else (_run_and_check, RUN_MAX_S)
+            )
+            simulation = simulate(cluster, nemesis, plan, recorder, observer, mailbox)
             result.complaints += loop.run(simulation, plan.seconds + limit_s)
         except Stalled as stalled:
             result.complaints += [f"stalled: {stalled}", *observer.complaints, *cluster.defects]
@@ -243,36 +249,36 @@ async def _run_and_check(
 async def _run_workload(
     cluster: Cluster, nemesis: PlannedNemesis, plan: Plan, recorder: Recorder, observer: EngineObserver
 ) -> None:
-    shape = cluster.chance.stream("hosts")
+    random = cluster.chance.stream("hosts")
     features = features_of(plan.seed)
-    upgrades = any(strike.fault == RollingUpgrade.name for strike in plan.strikes)
+    has_upgrade = any(strike.fault == RollingUpgrade.name for strike in plan.strikes)
     if plan.conference and "online" in features:
         cluster.shop = Shop(cluster)
         cluster.console = ConsolePorts(cluster.shop.members) if "errands" in features else None
     if "quotas" in features:
         cluster.mail_provider = MailProvider(cluster)
     for kind, min_hosts, max_hosts in (("registration", 1, 2), ("processing", 2, 3), ("notification", 1, 2)):
-        for number in range(shape.randint(min_hosts, max_hosts)):
+        for number in range(random.randint(min_hosts, max_hosts)):
             host = cluster.add(f"{kind}-{number}", kind)
-            host.release = OLD_RELEASE if upgrades else NEW_RELEASE
+            host.release = OLD_RELEASE if has_upgrade else NEW_RELEASE
             cluster.ensure_running(host)
-    secrets = cluster.chance.of("api key")
-    stored, key = new_api_key("acme", [Scope.WRITE], secrets, cluster.clock)
-    await cluster.access.add(stored)
-    stored_door_key, door_key = new_api_key("acme", [Scope.CHECK_IN], secrets, cluster.clock)
+    entropy = cluster.chance.of("api key")
+    stored_key, key = new_api_key("acme", [Scope.WRITE], entropy, cluster.clock)
+    await cluster.access.add(stored_key)
+    stored_door_key, door_key = new_api_key("acme", [Scope.CHECK_IN], entropy, cluster.clock)
     await cluster.access.add(stored_door_key)
     while any(host.service is None for host in cluster.hosts.values()):  # noqa: ASYNC110 - time is virtual
         await asyncio.sleep(POLL_INTERVAL_S)
     workload = PlannedWorkload(cluster, cluster.chance.dice("workload"), {"authorization": f"Bearer {key}"})
     workload.planned, workload.with_guests = plan.visits, "guests" in features
     if cluster.shop is not None:
-        workload.buyers = await _create_buyers(cluster, secrets, workload, recorder, features)
+        workload.buyers = await _create_buyers(cluster, entropy, workload, recorder, features)
     if plan.conference:
         workload.attendees = Attendees(cluster, workload.headers, recorder.recent_registrations)
     workload.visitors = Visitors(cluster, workload.events, recorder.recent_registrations)
-    lists = CHECK_IN_LISTS if plan.conference else ()
+    check_in_lists = CHECK_IN_LISTS if plan.conference else ()
     workload.scanners = TicketScanners(
-        cluster, {"authorization": f"Bearer {door_key}"}, recorder.recent_registrations, lists
+        cluster, {"authorization": f"Bearer {door_key}"}, recorder.recent_registrations, check_in_lists
     )
     if "holders" in features:
         workload.registrants = ChangingRegistrants(cluster, recorder.recent_registrations)
@@ -288,7 +294,7 @@ async def _run_workload(
     if "draws" in features:
         workload.draws = Draws(cluster, workload.headers)
         await workload.draws.publish(cluster.chance.dice("draws to publish"), workload.ask)
-    await workload.publish(shape.randint(1, 3))
+    await workload.publish(random.randint(1, 3))
     fault_task = asyncio.create_task(nemesis.inject_faults())
     await workload.run(plan.seconds)
     await nemesis.calm()
@@ -301,20 +307,20 @@ async def _run_workload(
 
 async def _create_buyers(
     cluster: Cluster,
-    secrets: Chance,
+    entropy: Chance,
     workload: PlannedWorkload,
     recorder: Recorder,
     features: Collection[str],
 ) -> Buyers:
     """Configure the organizer's payment account, and return the clients who pay online."""
-    admin, key = new_api_key("acme", [Scope.ADMIN], secrets, cluster.clock)
-    await cluster.access.add(admin)
+    stored_admin_key, key = new_api_key("acme", [Scope.ADMIN], entropy, cluster.clock)
+    await cluster.access.add(stored_admin_key)
     headers = {"authorization": f"Bearer {key}"}
     await workload.ask("PUT", "/v1/payment-account", ACCOUNT, headers)
     buyers = Buyers(cluster, cluster.shop, workload.headers, recorder.recent_registrations)
     if "errands" in features:
-        stored, key = new_api_key("acme", [Scope.WRITE, Scope.DOOR, Scope.ADMIN], secrets, cluster.clock)
-        await cluster.access.add(stored)
+        stored_key, key = new_api_key("acme", [Scope.WRITE, Scope.DOOR, Scope.ADMIN], entropy, cluster.clock)
+        await cluster.access.add(stored_key)
         workload.errands = Errands(cluster, {"authorization": f"Bearer {key}"})
     if "invoices" in features:
         await workload.ask("PUT", "/v1/invoice-details", SELLER, headers)
@@ -382,6 +388,7 @@ class Sweep:
     requests: int = 0
     simulated_s: float = 0.0
     twice: int = 0
+    """The number of runs that were repeated to check determinism."""
     reached: Counter[str] = field(default_factory=Counter)
     failed: list[Run] = field(default_factory=list)
 

@@ -19,21 +19,28 @@ from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
 Write = tuple[int, str, tuple[Any, ...]]
-"""Time of the write in milliseconds, the method and its arguments."""
+"""A write's time in milliseconds, method name and arguments. An empty method name is a no-op."""
 
 
 @dataclass(slots=True)
 class LedgerBehaviour:
-    """The ledger's fault settings: probabilities per write, and durations. `behind_s` is the replica lag."""
+    """The ledger's fault settings. Fields without a unit are probabilities per write."""
 
     reset_before: float = 0.0
+    """The connection is reset before the write is sent."""
     reset_after: float = 0.0
+    """The write commits, but its response is lost."""
     rolled_back: float = 0.0
+    """The write has no effect, and the caller cannot know that."""
     serialization: float = 0.0
+    """The write fails with a serialization conflict."""
     exhausted: float = 0.0
+    """The connection pool is exhausted."""
     slow: float = 0.0
+    """The write is delayed, by `slow_s` on average."""
     slow_s: float = 1.5
     behind_s: float = 0.0
+    """The replica's lag."""
 
 
 class _ReplicaClock:
@@ -124,15 +131,13 @@ class EngineLedger(MemoryLedger):
                 _run_synchronously(getattr(self.replica, method)(*args))
             self.applied += 1
 
-    def readable(self, seen: int) -> MemoryLedger:
-        """Return the primary or the lagging replica, for a reader that has already seen the version
-        `seen`.
-        """
-        if self.replica is None or not self.behaviour.behind_s or seen >= self.version:
+    def readable(self, seen_version: int) -> MemoryLedger:
+        """Return the primary or the lagging replica, for a reader that has already seen `seen_version`."""
+        if self.replica is None or not self.behaviour.behind_s or seen_version >= self.version:
             return self
         before_ms = self._clock.now_ms() - self.behaviour.behind_s * 1000
         while self.applied < self.version:
-            if self.applied >= seen and self._journal[self.applied][0] > before_ms:
+            if self.applied >= seen_version and self._journal[self.applied][0] > before_ms:
                 self.stale_reads += 1
                 return self.replica
             self._catch_up(self.applied + 1)

@@ -27,8 +27,9 @@ LEADER_STEP_MS: Final = 20_000
 class LogBehaviour:
     """The log's fault settings.
 
-    `ambiguous` and `duplicated` are probabilities per append, and `lag` is the number of newest records that
-    a fetch omits.
+    `shown_late_s` is the longest delay until a synced record becomes visible. `ambiguous` (an unknown
+    outcome) and `duplicated` are probabilities per append. `lag` is the number of newest records that a fetch
+    omits.
     """
 
     shown_late_s: float = 0.0
@@ -72,7 +73,7 @@ class _Fetch:
 
 
 class LogEngine(MemoryLog):
-    """The simulated brokers. `shown` has each partition's high watermark: the end of its visible records."""
+    """The simulated brokers. A partition's high watermark is the end of its visible records."""
 
     def __init__(
         self, partitions: int, clock: Clock, loop: SimulatedLoop, server: Server, random: Random
@@ -151,7 +152,7 @@ class LogEngine(MemoryLog):
         self._loop.later(self._server.process, wait_s, self._end_fetch, fetch)
 
     def ends(self, partition: int, reply: Reply) -> None:
-        """Reply with (first, next) of the visible records."""
+        """Reply with the first offset and the end offset of the visible records."""
         try:
             self._records_of(partition)
         except PortError as error:
@@ -188,9 +189,9 @@ class LogEngine(MemoryLog):
         self.lose_tail()
         self._server.epoch += 1
         self.clock.offset_ms = self._random.randint(-LEADER_STEP_MS, LEADER_STEP_MS)
-        for partition, shown in enumerate(self.shown):
-            self.shown[partition] = max(0, shown - self._random.randint(0, 5))
-            self._loop.later(self._server.process, self._random.random(), self._show, partition, shown)
+        for partition, watermark in enumerate(self.shown):
+            self.shown[partition] = max(0, watermark - self._random.randint(0, 5))
+            self._loop.later(self._server.process, self._random.random(), self._show, partition, watermark)
 
     def resume(self) -> None:
         """Sync and expose the records that were appended while there was no quorum."""

@@ -32,7 +32,7 @@ Timer = tuple[float, int, "SimProcess", Item]
 class Timers:
     """Timers sorted by virtual time and then by the order in which they were set.
 
-    Most are set seconds ahead and cancelled before they are due. So only timers that are due `soon` are kept
+    Most are set seconds ahead and cancelled before they are due. So only timers that are due soon are kept
     in a heap; the others wait unsorted in slots by time.
     """
 
@@ -51,11 +51,14 @@ class Timers:
             self._later[int(when_s / SOON_S)].append(timer)
 
     def look_ahead(self) -> bool:
-        """Refill the empty heap from the earliest time slot. Return False if no slot is left."""
+        """Move the earliest slot's uncancelled timers into the empty heap.
+
+        Return False if no slot is left.
+        """
         if self._later:
-            number = min(self._later)
-            self._until_s = (number + 1) * SOON_S
-            self.soon += [timer for timer in self._later.pop(number) if timer[3][0] is not None]
+            slot = min(self._later)
+            self._until_s = (slot + 1) * SOON_S
+            self.soon += [timer for timer in self._later.pop(slot) if timer[3][0] is not None]
             heapq.heapify(self.soon)
             return True
         return False
@@ -135,7 +138,9 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
     """The event loop. Observers, fault injectors and the test itself run in the pseudo-process `outside`."""
 
     _over = True
-    """True before the loop is ready, and again after garbage collection has emptied it before its futures."""
+    """A class-level default for futures that are finalized after the instance's attributes have been
+    cleared.
+    """
 
     def __init__(self, random: Random) -> None:
         self.outside = SimProcess("outside", 0)
@@ -220,10 +225,10 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
 
     # -- running ---------------------------------------------------------------------------------
 
-    def run(self, main: Coroutine[Any, Any, T], most_s: float = 86_400.0) -> T:
-        """Run until `main` is done, in the process `outside`. Raises `Stalled` after `most_s`."""
+    def run(self, main: Coroutine[Any, Any, T], timeout_s: float = 86_400.0) -> T:
+        """Run `main` in the process `outside`. Raises `Stalled` after `timeout_s` virtual seconds."""
         task = self.spawn(self.outside, main)
-        self._run_until(task, self.now_s + most_s)
+        self._run_until(task, self.now_s + timeout_s)
         return task.result()
 
     def run_until_complete(self, future: Any) -> Any:

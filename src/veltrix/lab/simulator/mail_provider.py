@@ -65,12 +65,12 @@ class MailProvider:
         if 0 < self._quota < self._by_minute[now_s // 60]:
             return self._over_quota
         attempt: Attempt = await cluster.channel.send(mail)
-        recipient = cluster.chance.dice(f"mailbox of {mail.recipient}")
+        recipient_dice = cluster.chance.dice(f"mailbox of {mail.recipient}")
         if attempt.sent is Sent.REFUSED:
             self.refused.add(mail.notice)
-        elif attempt.sent is not Sent.NOT_SENT and recipient.random() < _BOUNCE_SHARE:
+        elif attempt.sent is not Sent.NOT_SENT and recipient_dice.random() < _BOUNCE_SHARE:
             self.reports_pending += 1
-            _ = loop.spawn(loop.outside, self._bounce(mail, recipient.choice((b"5.1.1", b"5.2.2"))))
+            _ = loop.spawn(loop.outside, self._bounce(mail, recipient_dice.choice((b"5.1.1", b"5.2.2"))))
         return attempt
 
     async def lift_quota(self) -> None:

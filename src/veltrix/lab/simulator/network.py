@@ -114,7 +114,7 @@ class _Call:
             server.unacknowledged.append((self, result))
             return
         lost = network.behaviour.answer_lost
-        network.carry(server.name, self.caller, lost, 0.0, (_resolve, self.answer, result, error))
+        network.carry(server.name, self.caller, lost, late_s=0.0, call=(_resolve, self.answer, result, error))
 
     def time_out(self, answer: asyncio.Future[Any]) -> None:
         """Time out the caller."""
@@ -161,7 +161,7 @@ class Network:
         held_back = self.clogs.pop((source, target), [])
         self.chance.shuffle(held_back)
         for process, call in held_back:
-            self.carry(source, process, 0.0, 0.0, call)
+            self.carry(source, process, lost=0.0, late_s=0.0, call=call)
 
     def heal(self) -> None:
         """End all cuts and clogs."""
@@ -207,7 +207,7 @@ class Network:
 
     def send(self, host: str, to: SimProcess, *call: Any) -> None:
         """Send a call that arrives once or is lost."""
-        self.carry(host, to, self.behaviour.lost, 0.0, call)
+        self.carry(host, to, self.behaviour.lost, late_s=0.0, call=call)
 
     def tell(self, host: str, to: SimProcess, *call: Any, late_s: float = 0.0) -> None:
         """Send a best-effort message: it may be lost or arrive twice."""
@@ -228,11 +228,11 @@ class Network:
         if self.clogs and (source, to.host) in self.clogs:
             self.clogs[source, to.host].append((to, call))
             return
-        behaviour, chance = self.behaviour, self.chance
-        if behaviour.delayed and chance.random() < behaviour.delayed:
-            late_s += chance.expovariate(1 / behaviour.delay_s)
+        behaviour, random = self.behaviour, self.chance
+        if behaviour.delayed and random.random() < behaviour.delayed:
+            late_s += random.expovariate(1 / behaviour.delay_s)
         else:
-            late_s += behaviour.latency_s * (0.5 + chance.random())
+            late_s += behaviour.latency_s * (0.5 + random.random())
         arrives_s = self.loop.now_s + late_s
         if self._ordered:  # as on a single TCP connection
             arrives_s = max(self._last_s.get((source, to), 0.0), arrives_s)

@@ -1,8 +1,7 @@
 """Checks invariants while a simulation runs: at every write to the stores, and at every published message.
 
 The observer wraps the command log, the ledger (the database of decisions and the resulting changes, called
-facts) and the notices (the mail queue) without changing their behaviour. A complaint is a message that
-describes a violated invariant.
+facts) and the notices (the mail queue) without changing their behaviour.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from veltrix.ports.log import LogIdentity
 from veltrix.ports.notification.notices import Result
 
 COMPLAINTS_MAX: Final = 50
-"""More complaints than this say nothing new about a broken run."""
+"""The maximum number of violations recorded per run."""
 _WRITES: Final = ("commit", "take_over", "rebind", "relayed")
 
 
@@ -31,10 +30,10 @@ def _pool(name: tuple[str, str], pool: PoolRecord) -> Pool:
 
 
 class EngineObserver:
-    """Observes a cluster from before its hosts start. `complaints` has the violations with their times.
+    """Collects the invariant violations of a cluster. It must be created before the hosts start.
 
-    `appended_s` says when each record was appended, by the loop's clock; `claims` counts how often each
-    notice was claimed; `lost_s` has the times of failovers that lost writes.
+    For the final checks, it also records when each log record was appended, how often each notice was
+    claimed, and when failovers lost writes.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -63,11 +62,11 @@ class EngineObserver:
         cluster.topic.on_published = self._on_published
         cluster.topic.on_replied = self._on_replied
 
-    def report(self, complaints: Iterable[str]) -> None:
+    def report(self, violations: Iterable[str]) -> None:
         """Record violations with the current time."""
-        for complaint in complaints:
+        for violation in violations:
             if len(self.complaints) < COMPLAINTS_MAX:
-                self.complaints.append(f"{complaint} (at {self._cluster.loop.time():.3f} s)")
+                self.complaints.append(f"{violation} (at {self._cluster.loop.time():.3f} s)")
 
     def expect_restore(self, claims: Counter[str]) -> None:
         """Permit a restore to lose acknowledged data, and reset the claim counts to `claims` from the
@@ -112,11 +111,15 @@ class EngineObserver:
         """
         tables, heads = self._ledger._tables, self._heads
         for number, partition in tables.partitions.items():
-            head, decisions, facts = partition.head, len(partition.decisions), len(partition.facts)
-            before = heads.get(number)
-            if before is None or before[0] is not head or before[1:] != (decisions, facts):
-                heads[number] = head, decisions, facts
-                self.report(self._monitor.head(head, decisions, facts))
+            head, decision_count, fact_count = partition.head, len(partition.decisions), len(partition.facts)
+            last_checked = heads.get(number)
+            if (
+                last_checked is None
+                or last_checked[0] is not head
+                or last_checked[1:] != (decision_count, fact_count)
+            ):
+                heads[number] = head, decision_count, fact_count
+                self.report(self._monitor.head(head, decision_count, fact_count))
         pools = tables.pools
         changed = [name for name, pool in pools.items() if self._pools.get(name) is not pool]
         if changed:
@@ -131,7 +134,7 @@ class EngineObserver:
         self.report(self._monitor.failed_over(heads, (_pool(name, pool) for name, pool in pools.items())))
 
     def _on_notices_failover(self) -> None:
-        """Handle a failover of the notices: positions go back, and claims may be forgotten."""
+        """Reset the expected state after a failover of the mail queue, which may lose progress and leases."""
         engines: Any = self._cluster.engines
         self._positions = dict(engines.notices._positions)
         engines.leases.clear()
@@ -169,9 +172,11 @@ class EngineObserver:
         fence_of = self._cluster.engines.notices.fence_of
 
         async def finish(results: Sequence[Result]) -> Any:
-            before = {result.notice: fence_of(result.notice) for result in results}
+            fences_before = {result.notice: fence_of(result.notice) for result in results}
             recorded = await original(results)
-            self.report(stale_results(results, before, {notice: fence_of(notice) for notice in before}))
+            self.report(
+                stale_results(results, fences_before, {notice: fence_of(notice) for notice in fences_before})
+            )
             return recorded
 
         return finish

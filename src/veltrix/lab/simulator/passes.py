@@ -55,7 +55,7 @@ class PassHolders:
 
 async def create_pass_holders(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> PassHolders:
     """Create a series and sell its passes, before faults begin."""
-    series, dates = await publish_series(ask, headers, occurrence("course", 3, 0))
+    series, dates = await publish_series(ask, headers, occurrence("course", capacity=3, price_minor=0))
     offer = {"visits": 2, "months": 60, "price": FREE}
     sale = await ask("POST", f"/v1/series/{series}/cards", offer, headers)
     path, passes = f"/v1/events/{sale['event']}/registrations", []

@@ -38,6 +38,7 @@ class Page:
     fee_minor: int | None = None
     disputed: bool = False
     withdrawn_minor: int = 0
+    """The amount that a dispute has taken back."""
     refunds: dict[str, ProviderRefund] = field(default_factory=dict)
     orders: dict[str, RefundOrder] = field(default_factory=dict)
     """The refund requests, under the same ids as their results in `refunds`."""
@@ -45,11 +46,15 @@ class Page:
     @property
     def refunded_minor(self) -> int:
         """The sum of completed and pending refunds."""
-        not_failed = [name for name, refund in self.refunds.items() if refund.state is not RefundState.FAILED]
-        return sum(self.orders[name].amount_minor for name in not_failed)
+        not_failed = [
+            refund_id for refund_id, refund in self.refunds.items() if refund.state is not RefundState.FAILED
+        ]
+        return sum(self.orders[refund_id].amount_minor for refund_id in not_failed)
 
-    def shown_refund(self, name: str) -> ProviderRefund:
-        return replace(self.refunds[name], amount_minor=self.orders[name].amount_minor, order=name)
+    def shown_refund(self, refund_id: str) -> ProviderRefund:
+        return replace(
+            self.refunds[refund_id], amount_minor=self.orders[refund_id].amount_minor, order=refund_id
+        )
 
 
 class SimulatedProvider(WithoutBalance):
@@ -122,10 +127,10 @@ class SimulatedProvider(WithoutBalance):
         """Return a payment's refunds, first completing pending ones if `refunds_arrive` is set."""
         self._raise_if_busy()
         page = self._require_page(reference)
-        for name, refund in page.refunds.items():
+        for refund_id, refund in page.refunds.items():
             if self.refunds_arrive and refund.state is RefundState.ON_ITS_WAY:
-                page.refunds[name] = ProviderRefund(name, RefundState.DONE)
-        return [page.shown_refund(name) for name in page.refunds]
+                page.refunds[refund_id] = ProviderRefund(refund_id, RefundState.DONE)
+        return [page.shown_refund(refund_id) for refund_id in page.refunds]
 
     def fail_refund(self, refund: str) -> bool:
         """Mark a refund as returned by the bank. Return False if it does not exist."""
@@ -165,10 +170,10 @@ class SimulatedProvider(WithoutBalance):
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Books[Movement]:
         """Return the movements of one payment page, and the cursor of the next."""
-        names = list(self.pages)
-        number = int(after or 0)
-        next_cursor = str(number + 1) if number + 1 < len(names) else ""
-        return Books(list(self._movements_of(names[number])) if names else [], next_cursor)
+        page_ids = list(self.pages)
+        index = int(after or 0)
+        next_cursor = str(index + 1) if index + 1 < len(page_ids) else ""
+        return Books(list(self._movements_of(page_ids[index])) if page_ids else [], next_cursor)
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
@@ -177,31 +182,31 @@ class SimulatedProvider(WithoutBalance):
         return Books(
             [
                 KnownPayment(
-                    name,
+                    page_id,
                     page.opening.id,
                     page.opening.amount_minor,
                     page.refunded_minor,
                     page.opening.currency,
                     until_ms,
                     disputed=page.disputed,
-                    reference=name,
+                    reference=page_id,
                     return_url=page.opening.success_url,
                     title=page.opening.title,
                     payer_email=page.opening.email,
                 )
-                for name, page in self.pages.items()
+                for page_id, page in self.pages.items()
                 if page.state is ProviderPaymentState.PAID
             ]
         )
 
-    def _movements_of(self, name: str) -> Iterator[Movement]:
-        page = self.pages[name]
+    def _movements_of(self, page_id: str) -> Iterator[Movement]:
+        page = self.pages[page_id]
         common_fields = page.opening.currency, 0, page.opening.id
         if page.state is ProviderPaymentState.PAID:
             fee_minor, amount_minor = page.fee_minor or 0, page.opening.amount_minor
-            yield Movement(name, MovementKind.PAYMENT, amount_minor, fee_minor, *common_fields)
+            yield Movement(page_id, MovementKind.PAYMENT, amount_minor, fee_minor, *common_fields)
         if page.refunded_minor:
-            yield Movement(f"{name}-back", MovementKind.REFUND, -page.refunded_minor, 0, *common_fields)
+            yield Movement(f"{page_id}-back", MovementKind.REFUND, -page.refunded_minor, 0, *common_fields)
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
         """Report the webhook endpoint as enabled."""

@@ -35,10 +35,10 @@ PACES: Final = (0.4, 1.0, 1.0, 2.0)
 
 CROWDS: Final = (1, 1, 1, 2, 5, 40)
 CROWD_S: Final = 0.05
-"""The time within which a group of clients arrives. `CROWDS` has the possible group sizes."""
+"""The time within which a group of clients arrives."""
 
 VISITORS_SHARE: Final = 0.15
-"""The share of clients that are visitors."""
+"""The share of clients that read, confirm a hold late, or register without an idempotency key."""
 
 DOORS_SHARE: Final = 0.15
 """The share of clients that show their tickets at a door."""
@@ -114,18 +114,18 @@ class PlannedNemesis(Nemesis):
     planned: Sequence[Strike] = ()
 
     def draw(self, seconds: float) -> tuple[Strike, ...]:
-        """Return the faults that this seed leads to."""
-        random, names, shares = self._random, list(self.shares), list(self.shares.values())
+        """Generate the random schedule of faults for a run of this length."""
+        random, names, weights = self._random, list(self.shares), list(self.shares.values())
         strikes: list[Strike] = []
         pause_s = MEAN_PAUSE_S * random.choice(PACES)
         at_s = random.expovariate(1 / pause_s)
         while at_s < seconds + TAIL_S:
-            strikes.append(Strike(len(strikes), round(at_s, 6), *random.choices(names, shares)))
+            strikes.append(Strike(len(strikes), round(at_s, 6), *random.choices(names, weights)))
             at_s += random.expovariate(1 / pause_s)
         return tuple(strikes)
 
     async def inject_faults(self) -> None:
-        """Inject the planned faults in order, until `calm` is called."""
+        """Inject the planned faults in order, until `heal` is called."""
         loop = self._cluster.loop
         began_s = loop.time()
         for strike in self.planned:
@@ -227,7 +227,7 @@ class PlannedWorkload(Workload):
 
 
 def draw_visits(seed: int, seconds: float) -> tuple[Visit, ...]:
-    """Return when clients come with this seed."""
+    """Generate the clients' arrival times from the seed."""
     random = Chance(seed, "plan").stream("visits")
     mean_s = sum(CROWDS) / len(CROWDS) / RATE_PER_S
     times_s: list[float] = []

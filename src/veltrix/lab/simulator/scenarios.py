@@ -201,15 +201,15 @@ class _Reader:
             parsed.append(read(entry, location))
         return parsed
 
-    def shares(self, field: str, known: Collection[str], most: float = 1.0) -> dict[str, float]:
+    def shares(self, field: str, allowed_names: Collection[str], most: float = 1.0) -> dict[str, float]:
         """Read an object of names and numbers."""
         values = self._document.get(field, {})
         if not isinstance(values, dict):
             raise ScenarioError(field, "it is not an object", "Use an object of names and numbers")
         for name in values:
-            if name not in known:
+            if name not in allowed_names:
                 raise ScenarioError(
-                    f"{field}.{name}", "unknown name", f"Use one of {', '.join(sorted(known))}"
+                    f"{field}.{name}", "unknown name", f"Use one of {', '.join(sorted(allowed_names))}"
                 )
             _number(values, name, f"{field}.{name}", (int, float), 0, most)
         return values

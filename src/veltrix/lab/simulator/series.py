@@ -32,10 +32,10 @@ def occurrence(slug: str, capacity: int, price_minor: int) -> dict[str, Any]:
 
 
 async def publish_series(
-    ask: OrganizerAsk, headers: dict[str, str], first: dict[str, Any], **settings: Any
+    ask: OrganizerAsk, headers: dict[str, str], first_event: dict[str, Any], **settings: Any
 ) -> tuple[str, list[str]]:
     """Create a series while everything is healthy. Returns its id, and the events of its occurrences."""
-    event = (await ask("POST", "/v1/events", first, headers))["id"]
+    event = (await ask("POST", "/v1/events", first_event, headers))["id"]
     await ask("POST", f"/v1/events/{event}/open", None, headers)
     body = {"event": event, "rule": f"FREQ=DAILY;COUNT={OCCURRENCES}", "open": True, **settings}
     series = (await ask("POST", "/v1/series", body, headers))["id"]
@@ -51,7 +51,7 @@ async def publish_series(
 
 async def rebookable_occurrences(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> list[str]:
     """Create a series that is paid online and allows rebooking, and return its events."""
-    first = occurrence("workshop", dice.choice([8, 100]), TICKET_MINOR)
-    first |= {"payment": ONLINE, "refund_steps": dice.choice(REFUND_POLICIES)}
-    _, events = await publish_series(ask, headers, first, changeable_until=0)
+    first_event = occurrence("workshop", dice.choice([8, 100]), TICKET_MINOR)
+    first_event |= {"payment": ONLINE, "refund_steps": dice.choice(REFUND_POLICIES)}
+    _, events = await publish_series(ask, headers, first_event, changeable_until=0)
     return events

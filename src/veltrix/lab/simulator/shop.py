@@ -106,16 +106,18 @@ class Shop:
         completed payment counts until it has been polled.
         """
         until_ms = now_ms + SETTLED_MS
-        if any([await self.stored_documents.due(kind, until_ms, 1) for kind in _WORK_KINDS]):
+        if any([await self.stored_documents.due(kind, until_ms, limit=1) for kind in _WORK_KINDS]):
             return False
-        waiting = _waiting_for_payment(registrations)
+        unpaid_check_ids = _waiting_for_payment(registrations)
         for check in await self.stored_documents.due("invoice_check", until_ms, sys.maxsize):
-            if check.due_ms <= now_ms + limits.INVOICE_QUIET_S * 1000 or check.id not in waiting:
+            if check.due_ms <= now_ms + limits.INVOICE_QUIET_S * 1000 or check.id not in unpaid_check_ids:
                 return False
-        due = await self.stored_documents.due("online_payment", until_ms, _DUE_PAYMENTS_MAX)
+        due_payments = await self.stored_documents.due("online_payment", until_ms, _DUE_PAYMENTS_MAX)
         paid_ids = {payment.payment for payment in self.payments()}
-        open_ = _open_beyond(until_ms, registrations) - paid_ids if due else set()
-        return len(due) < _DUE_PAYMENTS_MAX and open_.issuperset(document.id for document in due)
+        still_open_ids = _open_beyond(until_ms, registrations) - paid_ids if due_payments else set()
+        return len(due_payments) < _DUE_PAYMENTS_MAX and still_open_ids.issuperset(
+            document.id for document in due_payments
+        )
 
     async def skip_a_day(self, now_ms: int) -> bool:
         """Make the next day's background checks due now, and return whether there are any.
@@ -176,9 +178,9 @@ def _open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[st
 class Buyers:
     """Clients who pay online for one of the `recent` registrations.
 
-    Optional attributes enable more behaviour: `invoices` decides who requests an invoice, and `dates` who
-    books several events together, with the given `ticket_types` per event. `pass_holders` use passes, and
-    `occurrences` are the events of a series that allows rebooking.
+    Optional attributes enable more behaviour: `invoice_dice` decides who requests an invoice, and
+    `booking_dice` who books several events together, with the given `ticket_types` per event. `pass_holders`
+    use passes, and `occurrences` are the events of a series that allows rebooking.
     """
 
     def __init__(

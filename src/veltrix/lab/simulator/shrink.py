@@ -64,26 +64,26 @@ class Shrinker:
             [MIN_SECONDS, *(visit.at_s for visit in plan.visits)]
             + [strike.at_s - TAIL_S for strike in plan.strikes]
         )
-        tight = plan.shorter(round(last_s + 0.001, 3))
-        return tight if tight.seconds < plan.seconds and self._still_fails(tight) else plan
+        trimmed = plan.shorter(round(last_s + 0.001, 3))
+        return trimmed if trimmed.seconds < plan.seconds and self._still_fails(trimmed) else plan
 
     def _remove_entries(self, plan: Plan, name: str) -> Plan:
         """Remove as much as possible from one list: first large parts, then smaller ones, then single
         entries."""
-        kept: Sequence[Any] = getattr(plan, name)
-        parts = 2
-        while kept and self.tried < self._max_runs:
-            size = max(1, len(kept) // parts)
-            for start in range(0, len(kept), size):
-                fewer = (*kept[:start], *kept[start + size :])
-                candidate = _with_entries(plan, name, fewer)
+        entries: Sequence[Any] = getattr(plan, name)
+        chunk_count = 2
+        while entries and self.tried < self._max_runs:
+            chunk_size = max(1, len(entries) // chunk_count)
+            for start in range(0, len(entries), chunk_size):
+                remaining = (*entries[:start], *entries[start + chunk_size :])
+                candidate = _with_entries(plan, name, remaining)
                 if self._still_fails(candidate):
-                    plan, kept, parts = candidate, fewer, max(2, parts - 1)
+                    plan, entries, chunk_count = candidate, remaining, max(2, chunk_count - 1)
                     break
             else:
-                if size == 1:
+                if chunk_size == 1:
                     break
-                parts = min(len(kept), 2 * parts)
+                chunk_count = min(len(entries), 2 * chunk_count)
         return plan
 
     def _still_fails(self, plan: Plan) -> bool:

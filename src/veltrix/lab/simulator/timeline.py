@@ -12,7 +12,7 @@ from veltrix.lab.simulator.exchanges import Exchange
 from veltrix.lab.simulator.loop import CURRENT_PROCESS, SimulatedLoop
 from veltrix.observability.logging import set_level
 
-KEPT_MAX: Final = 5_000  # log entries
+KEPT_MAX: Final = 5_000
 _STOPPED: Final = "partition_stopped"
 _BEHIND: Final = "the log holds"
 """Part of a transient error message: after a leader change, the log may briefly lag behind the database."""
@@ -45,9 +45,9 @@ class _Listener(logging.Handler):
 class Timeline:
     """Merges the events of a run."""
 
-    def __init__(self, loop: SimulatedLoop, story: Sequence[str], exchanges: Sequence[Exchange]) -> None:
+    def __init__(self, loop: SimulatedLoop, fault_log: Sequence[str], exchanges: Sequence[Exchange]) -> None:
         self._loop = loop
-        self._story = story
+        self._story = fault_log
         self._exchanges = exchanges
         self._logged: deque[Line] = deque(maxlen=KEPT_MAX)
 

@@ -91,9 +91,9 @@ class Workload:
     links: list[tuple[str, str]] = field(default_factory=list)
     categories: dict[str, list[str]] = field(default_factory=dict)
     until_s: float = math.inf
-    """After this time nobody retries; `ask_again` takes over."""
+    """The time at which clients stop retrying. `retry_undecided` resends their requests after the faults."""
     with_guests: bool = False
-    """Contacts name the other people in their party, and organizers often erase somebody."""
+    """Whether contacts name their guests, and organizers often erase a person's data."""
     _numbers: int = 0
 
     def __post_init__(self) -> None:
@@ -141,7 +141,7 @@ class Workload:
             "pools": [{"key": "main", "capacity": random.choice([3, 20, 200])}],
             "categories": [{"key": "std", "title": "S", "pools": ["main"], "price": FREE}],
         }
-        if random.random() < 0.5:  # a dinner beside the talks: parties of both draw on two pools
+        if random.random() < 0.5:  # add a ticket type that needs a seat in two pools
             spec["pools"].append({"key": "dinner", "capacity": random.choice([2, 10, 100])})
             dining = {"key": "dining", "title": "D", "pools": ["main", "dinner"], "price": FREE}
             spec["categories"].append(dining)
@@ -227,15 +227,15 @@ class Workload:
         if request.status == 201:
             self.links.append((request.answer["link"], event))
 
-    async def _repeat(self, earlier: ClientRequest, *, other: bool) -> None:
+    async def _repeat(self, original: ClientRequest, *, other: bool) -> None:
         """Repeat a request, or send another body under its key."""
-        if earlier.kind != "register":
+        if original.kind != "register":
             return
-        body = earlier.body
+        body = original.body
         if other:
             body = {**body, "contact": {**body["contact"], "name": "Somebody else"}}
         kind = "other body" if other else "register"
-        request = ClientRequest(kind, earlier.key, earlier.event, body, self.cluster.loop.time())
+        request = ClientRequest(kind, original.key, original.event, body, self.cluster.loop.time())
         self.history.append(request)
         await self._ask_until_decided(request, TRIES)
 
@@ -249,10 +249,10 @@ class Workload:
         await self._ask_until_decided(request, TRIES)
 
     async def _ask_until_decided(self, request: ClientRequest, most: int) -> None:
-        """Repeat a request under its key until it is decided, `most` times at most."""
+        """Retry a request with its idempotency key until it is decided, or `max_attempts` are used up."""
         hosts, random = self._hosts(), self.random
-        first = random.randrange(len(hosts))
-        for number in range(first, first + most):
+        first_host = random.randrange(len(hosts))
+        for number in range(first_host, first_host + most):
             host = hosts[number % len(hosts)]  # each retry goes to the next host
             path, body = f"/v1/events/{request.event}/registrations", request.body
             headers, timeout_s = {"idempotency-key": request.key, "prefer": "wait=3"}, PATIENCE_S
@@ -270,7 +270,7 @@ class Workload:
                 if request.settled:
                     return
             request.tries += 1
-            wait_s = min(max(wait_s, WAIT_S * 2 ** (number - first)), WAIT_MAX_S)
+            wait_s = min(max(wait_s, WAIT_S * 2 ** (number - first_host)), WAIT_MAX_S)
             if random.random() >= POLITE_SHARE:
                 wait_s = 0.25
             wait_s *= 0.5 + random.random()
@@ -288,15 +288,15 @@ class Workload:
         response = None
         for _ in range(UPGRADE_S):
             response = await self.cluster.request(
-                "organizer", self.random.choice(self._hosts()), method, path, body, headers, 20.0
+                "organizer", self.random.choice(self._hosts()), method, path, body, headers, patience_s=20.0
             )
-            if response is None or response[0] != 503:
+            if response is None or response.status != 503:
                 break
             await asyncio.sleep(1.0)
-        assert response is not None and response[0] in (200, 201), (
+        assert response is not None and response.status in (200, 201), (
             f"{method} {path} while all is well: {response}"
         )
-        return response[1]
+        return response.value
 
 
 def emails_in(body: dict[str, Any]) -> list[str]:
@@ -376,9 +376,9 @@ async def ask_until_answered(
         response = await cluster.request(
             client, random.choice(hosts), method, path, body, headers, PATIENCE_S
         )
-        if response is not None and response[0] not in (202, 429, 503):
-            value = empty if response[1] is None else response[1]
-            return value if response[0] < 300 else None
+        if response is not None and response.status not in (202, 429, 503):
+            value = empty if response.value is None else response.value
+            return value if response.status < 300 else None
         await asyncio.sleep(0.5 * random.random())
     return None
 
@@ -567,10 +567,10 @@ class Visitors:
         headers = {"prefer": "wait=3"}
         response = await self._ask(name, random, "POST", f"/v1/events/{event}/registrations", body, headers)
         for _ in range(POLL_COUNT):
-            if response is None or response[0] != 202:
+            if response is None or response.status != 202:
                 return
             response = (
-                await self._ask(name, random, "GET", response[1]["location"], None, headers) or response
+                await self._ask(name, random, "GET", response.value["location"], None, headers) or response
             )
 
     async def _ask(

@@ -28,7 +28,7 @@ _NORMAL_APPROXIMATION_MIN: Final = 50.0
 
 @dataclass(frozen=True, slots=True)
 class ServiceOutage:
-    """A period in which the function `what` was unavailable."""
+    """A period in which one function of the platform was unavailable."""
 
     cause: str
     what: Stops
@@ -108,8 +108,8 @@ def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0)
             _count_lost_and_repeated(random, profile, failure, outcome)
             if failure.group:
                 downtimes_by_group[failure.group, failure.units, failure.needs].append((at_s, repaired_s))
-    for (group, units, needs), downtimes in downtimes_by_group.items():
-        outages.extend(_without_quorum(group, units - needs, downtimes, end_s))
+    for (group, units, required_units), downtimes in downtimes_by_group.items():
+        outages.extend(_without_quorum(group, units - required_units, downtimes, end_s))
     outcome.failures = sum(outcome.failures_by.values())
     for outage in sorted(outages, key=lambda outage: (outage.start_s, outage.end_s, outage.cause)):
         if outage.what is not Stops.NOTHING:
@@ -117,8 +117,8 @@ def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0)
             _simulate_outage(random, profile, outage, outcome)
         if outage.what in (Stops.INTAKE, Stops.DECIDING):
             _interrupt_journeys(profile, outage, outcome)
-    normal = outcome.commands - outcome.refused - outcome.decided_late
-    late = _poisson(random, max(0, normal) * profile.behaviour.decided_late)
+    unaffected_commands = outcome.commands - outcome.refused - outcome.decided_late
+    late = _poisson(random, max(0, unaffected_commands) * profile.behaviour.decided_late)
     outcome.decided_late += late
     if late:
         outcome.late_by["slow though nothing had failed"] += late
@@ -170,13 +170,13 @@ def _without_quorum(
     group: str, spare: int, downtimes: Sequence[tuple[float, float]], end_s: float
 ) -> Iterator[ServiceOutage]:
     """Yield the outages in which more than `spare` units of a group are down."""
-    moments = sorted([(start, 1) for start, _ in downtimes] + [(end, -1) for _, end in downtimes])
-    missing, since_s = 0, 0.0
-    for at_s, change in moments:
-        before, missing = missing, missing + change
-        if before <= spare < missing:
+    changes = sorted([(start, 1) for start, _ in downtimes] + [(end, -1) for _, end in downtimes])
+    units_down, since_s = 0, 0.0
+    for at_s, change in changes:
+        units_down_before, units_down = units_down, units_down + change
+        if units_down_before <= spare < units_down:
             since_s = at_s
-        elif missing <= spare < before and since_s < end_s:
+        elif units_down <= spare < units_down_before and since_s < end_s:
             yield ServiceOutage(f"{group}: too few left", Stops.INTAKE, since_s, min(at_s, end_s))
 
 
@@ -214,8 +214,8 @@ def _simulate_blocked_request(
     random: Random, behaviour: Behaviour, outage: ServiceOutage, remaining_s: float, outcome: Outcome
 ) -> None:
     """Simulate a request during an intake outage: it is delayed, refused, or times out."""
-    held_s = behaviour.held_s or behaviour.patience_s
-    if remaining_s <= held_s:
+    max_wait_s = behaviour.held_s or behaviour.patience_s
+    if remaining_s <= max_wait_s:
         if remaining_s > DECIDED_OBJECTIVE_S:
             outcome.decided_late += 1
             outcome.late_by[outage.cause] += 1
@@ -228,6 +228,6 @@ def _simulate_blocked_request(
     if behaviour.dedupe:
         return
     attempts = min(behaviour.attempts_max, 1 + int(remaining_s / behaviour.patience_s))
-    effects = sum(random.random() < behaviour.executed_late for _ in range(attempts - 1)) + 1
-    outcome.doubled += effects - 1
-    outcome.wrong_notices += effects - 1
+    executions = sum(random.random() < behaviour.executed_late for _ in range(attempts - 1)) + 1
+    outcome.doubled += executions - 1
+    outcome.wrong_notices += executions - 1

@@ -27,7 +27,7 @@ class ProfileError(Exception):
 
 
 class Stops(StrEnum):
-    """The function that a failure stops: accepting commands, deciding them, or notifying (`TELLING`)."""
+    """The function that a failure stops: accepting commands, deciding them, or sending notifications."""
 
     NOTHING = "nothing"
     INTAKE = "intake"
@@ -42,6 +42,7 @@ class Failure(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     every_days: Positive
     """The mean time between failures of one unit."""
     source: str
+    """Where the figures for this failure come from."""
     stops: Stops
     recovery_s: Spread
     """How long users are affected."""

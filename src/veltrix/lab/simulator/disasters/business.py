@@ -1,6 +1,6 @@
 """The workload of disaster simulations: customers of a course, workshops, passes and single events.
 
-Between actions, each customer waits until just before one of the disaster's key times (`moments`), so that
+Between actions, each customer waits until just before one of the disaster's key times , so that
 requests and background work are in progress when the disaster strikes.
 """
 
@@ -28,7 +28,7 @@ TRIES: Final = 3
 RETRY_AFTER_RECOVERY_SHARE: Final = 0.5
 """The share of unanswered requests that are repeated after the recovery."""
 LEAD_S: Final = 0.08
-"""Customers act up to this long before a moment: about as long as a job takes."""
+"""Customers act up to this long before a key time: about as long as a background job takes."""
 REFUND_PERCENT: Final = 80
 REFUNDABLE_MINOR: Final = TICKET_MINOR * REFUND_PERCENT // 100
 _TERMS: Final = {
@@ -42,9 +42,10 @@ _ONE_TICKET: Final = [{"category": "std"}]
 
 @dataclass(slots=True)
 class Request:
-    """A request with its idempotency key. `status` and `answer` are its final response, if any.
+    """A request with its idempotency key and its final response, if any.
 
-    `is_forgotten` means that a restore lost the request's job, but may have kept some of its commands.
+    `job_was_lost` means that a restore lost the request's background job, but may have kept some of its
+    commands.
     """
 
     path: str
@@ -90,14 +91,14 @@ async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> Offers:
 
 
 class Business:
-    """Simulates the customers and the organizer. `moments` are virtual times; the last is after recovery."""
+    """Simulates the customers and the organizer. The last of `key_times_s` is after the recovery."""
 
     def __init__(
-        self, cluster: Cluster, headers: dict[str, str], offers: Offers, moments: Sequence[float]
+        self, cluster: Cluster, headers: dict[str, str], offers: Offers, key_times_s: Sequence[float]
     ) -> None:
         self._cluster = cluster
         self.headers = headers
-        self._moments = moments
+        self._moments = key_times_s
         self._numbers = count(1)
         self.offers = offers
         self.requests: list[Request] = []
@@ -113,7 +114,7 @@ class Business:
 
     @property
     def forgotten_cancellations(self) -> set[str]:
-        """The registrations whose course may be half cancelled."""
+        """The registrations whose course may be partly cancelled, because a restore lost the job."""
         links = [
             self._cluster.signer.read_link(request.path.split("/")[3])
             for request in self.requests

@@ -29,7 +29,10 @@ AWAKE_S: Final = 3.0
 """How long the cluster runs between two skips of `SKIPPED_S`."""
 REPEATS: Final = 20
 _REPEATABLE: Final = ("/dates/cancel", "/payments", "/other-dates", "/actions", "/exports")
-"""Operations whose success is final. A booking's hold may expire, and a visit may be cancelled."""
+"""Path suffixes of requests that must succeed again when repeated.
+
+Bookings and pass visits are left out, because they may have expired or been cancelled since.
+"""
 
 
 @contextmanager
@@ -43,13 +46,13 @@ def _hosts_down(kind: str, cluster: Cluster, random: Dice) -> Generator[None]:
 
 
 @contextmanager
-def _servers_down(name: str, neighbours: tuple[str, ...], cluster: Cluster, random: Dice) -> Generator[None]:
-    """Take a server down or cut it off, sometimes with the `neighbours` that share its engine."""
-    names = [name, *(neighbours if random.random() < 0.5 else ())]
+def _servers_down(name: str, colocated: tuple[str, ...], cluster: Cluster, random: Dice) -> Generator[None]:
+    """Stop a server or cut it off, sometimes with the `colocated` stores of the same database or broker."""
+    names = [name, *(colocated if random.random() < 0.5 else ())]
     servers = [(cluster.engines.servers | cluster.shop.servers)[name] for name in names]
-    is_silent = random.random() < 0.3
+    is_network_cut = random.random() < 0.3
     for server in servers:
-        if is_silent:
+        if is_network_cut:
             cluster.network.cut(server.name, others=list(cluster.hosts))
         else:
             server.down()
@@ -76,15 +79,15 @@ class Outage:
         self._cluster = cluster
         self._random = cluster.chance.dice("outage")
         self._skips = round(self._random.choice(HOURS) * 3_600 / SKIPPED_S)
-        skipping_s = at_s + BACKED_OFF_S + COUNTED_S
+        first_skip_s = at_s + BACKED_OFF_S + COUNTED_S
         # Two seconds before the middle skip, while the cluster is running.
-        midway_s = skipping_s + self._skips // 2 * (SKIPPED_S + AWAKE_S) - 2
-        ends_s = skipping_s + self._skips * (SKIPPED_S + AWAKE_S)
+        midway_s = first_skip_s + self._skips // 2 * (SKIPPED_S + AWAKE_S) - 2
+        ends_s = first_skip_s + self._skips * (SKIPPED_S + AWAKE_S)
         self.excused_payments: Container[str] = ()
         """The payments that the final check allows to differ from the accounts: none after an outage."""
         self.moments = (at_s, at_s + 2, midway_s, ends_s + 1)
 
-    async def strike(self, business: Business) -> list[str]:
+    async def strike(self, workload: Business) -> list[str]:
         """Run the outage, and report callers that retried without backing off."""
         cluster = self._cluster
         with OUTAGES[self._name](cluster, self._random):
@@ -98,32 +101,32 @@ class Outage:
         calls_by_description = {f"{host} called {server}": count for (host, server), count in calls.items()}
         return list(missing_backoff(retries, calls_by_description, COUNTED_S))
 
-    async def follow_up(self, business: Business) -> list[str]:
+    async def follow_up(self, workload: Business) -> list[str]:
         """Repeat requests with their keys, and check that each gets a result and that successes persist."""
         violations = await asyncio.gather(
             *(
-                self._repeat(business, request)
-                for request in business.requests
+                self._repeat(workload, request)
+                for request in workload.requests
                 if request.status is None or request.path.endswith(_REPEATABLE)
             )
         )
         return [violation for violation in violations if violation]
 
-    def check(self, business: Business) -> list[str]:
+    def check(self, workload: Business) -> list[str]:
         """Report 404, 500 and key_reused responses, which valid requests must never get."""
         return [
             f"a valid request got {request.answer['type']}: {request.path}"
-            for request in business.requests
+            for request in workload.requests
             if request.status in (404, 500)
             or (request.accepted is False and request.answer["type"].endswith(":key_reused"))
         ]
 
-    async def _repeat(self, business: Business, request: Request) -> str:
-        first, key = replace(request), request.headers["idempotency-key"]
+    async def _repeat(self, workload: Business, request: Request) -> str:
+        original, key = replace(request), request.headers["idempotency-key"]
         random = self._cluster.chance.dice(key)
         await asyncio.sleep(10 * random.random())
-        if not await business.send(random, request, REPEATS):
+        if not await workload.send(random, request, REPEATS):
             return f"{key} gets no result although all is well: {request.path}"
-        if first.accepted and not request.accepted:
-            return f"{key} got {first.status}, and then {request.answer['type']}: {request.path}"
+        if original.accepted and not request.accepted:
+            return f"{key} got {original.status}, and then {request.answer['type']}: {request.path}"
         return ""

@@ -103,25 +103,26 @@ class Restore:
         self._paid: set[str] = set()
         self.excused_payments: set[str] = set()
         """The payments that may differ from the accounts, because their excess refund was reported."""
-        lost_s, back_s = at_s + LOST_S, at_s + LOST_S + RESTORED_S
-        self.moments = (at_s, at_s + 1, at_s + LOST_S / 2, lost_s, back_s, back_s + 3)
+        crash_s, recovered_s = at_s + LOST_S, at_s + LOST_S + RESTORED_S
+        self.moments = (at_s, at_s + 1, at_s + LOST_S / 2, crash_s, recovered_s, recovered_s + 3)
 
-    async def strike(self, business: Business) -> list[str]:
+    async def strike(self, workload: Business) -> list[str]:
         """Take a backup, let sales continue, crash all hosts, restore and restart. Return the violations."""
         cluster = self._cluster
         backup = _Backup(cluster, self._observer)
-        unanswered = [request for request in business.requests if request.status is None]
-        requests_before_backup = len(business.requests)
+        unanswered = [request for request in workload.requests if request.status is None]
+        requests_before_backup = len(workload.requests)
         await asyncio.sleep(LOST_S)
         for host in cluster.hosts.values():
             cluster.crash(host)
         await asyncio.sleep(DOWN_S)
         self._lost_facts = cluster.facts
         backup.restore(only_database=self._only_database)
-        for request in business.requests[requests_before_backup:] if self._only_database else ():
+        for request in workload.requests[requests_before_backup:] if self._only_database else ():
             request.is_forgotten = request.status is None
-        # What was answered since the backup is as uncertain now as a request without an answer.
-        for request in (*unanswered, *business.requests[requests_before_backup:]):
+        # The restore may have undone requests that were answered after the backup, so treat them as
+        # unanswered.
+        for request in (*unanswered, *workload.requests[requests_before_backup:]):
             request.status = None
         for exchange in self._recorder.exchanges:
             if exchange.received_s is not None and exchange.received_s >= backup.at_s:
@@ -136,34 +137,34 @@ class Restore:
         await cluster.engines.notices.release(send=True)
         return [] if self._report.can_start else [f"the restore failed: {self._report.reason}"]
 
-    async def follow_up(self, business: Business) -> list[str]:
+    async def follow_up(self, workload: Business) -> list[str]:
         """An hour later, the organizer refunds unknown payments, and sends the bank refunds that are owed."""
         cluster, random = self._cluster, self._cluster.chance.dice("after the restore")
         cluster.loop.skip(3_600.0)
         await asyncio.sleep(POLLED_S)
         violations = await await_convergence(cluster)
         path = "/v1/unaccounted-payments"
-        listed = (await business.ask(random, path, None, business.headers, "GET"))["items"]
+        unaccounted_payments = (await workload.ask(random, path, None, workload.headers, "GET"))["items"]
         differences = unaccounted_money(cluster.shop.payments(), cluster.registrations)
         reported_payments = {item.details.get("payment", "") for item in self._report.open_items}
-        violations += concealed_money(differences, listed)
+        violations += concealed_money(differences, unaccounted_payments)
         violations += wrong_verdict(
             sorted(self._paid & differences.keys()), reported_payments, passed=self._report.passed
         )
-        for item in listed:
+        for item in unaccounted_payments:
             if item["kind"] == "unknown_payment":
-                await business.ask(
-                    random, f"{path}/{item['id']}/settle", {"action": "refund"}, business.headers
+                await workload.ask(
+                    random, f"{path}/{item['id']}/settle", {"action": "refund"}, workload.headers
                 )
             elif item["kind"] == "excess_refund":
                 self.excused_payments.add(item["payment"])
-        await business.send_refunds(random)
+        await workload.send_refunds(random)
         return violations
 
-    def check(self, business: Business) -> list[str]:
+    def check(self, workload: Business) -> list[str]:
         return [
             *reused_invoice_numbers([*self._lost_facts, *self._cluster.facts]),
-            *doubled_bank_refunds(business.bank_refunds, REFUNDABLE_MINOR),
+            *doubled_bank_refunds(workload.bank_refunds, REFUNDABLE_MINOR),
         ]
 
     async def _published_facts(self, partition: int, after_seq: int) -> dict[int, bytes]:

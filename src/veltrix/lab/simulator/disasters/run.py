@@ -1,4 +1,7 @@
-"""Runs a disaster simulation: sales under short faults, the disaster, the recovery, and the checks."""
+"""Runs a disaster simulation: sales under short faults, the disaster, the recovery, and the checks.
+
+A disaster is an hours-long outage or a restore from a backup. The nemesis injects the short faults (strikes).
+"""
 
 from __future__ import annotations
 
@@ -44,15 +47,15 @@ class Disaster(Protocol):
         """The online payments that need not match the accounts in the end, since the organizer was told."""
         ...
 
-    async def strike(self, business: Business) -> list[str]:
+    async def strike(self, workload: Business) -> list[str]:
         """Run the disaster from start to end, and return the violations observed during it."""
         ...
 
-    async def follow_up(self, business: Business) -> list[str]:
+    async def follow_up(self, workload: Business) -> list[str]:
         """Perform the users' actions after the cluster has caught up, and return the violations."""
         ...
 
-    def check(self, business: Business) -> list[str]:
+    def check(self, workload: Business) -> list[str]:
         """Check the invariants specific to this disaster once all work is done, and return the violations."""
         ...
 
@@ -63,9 +66,9 @@ def draw_disaster_plan(
     """Plan a disaster run. Only a quarter of the short faults is kept, so that most purchases succeed."""
     random = Chance(seed, "plan").stream("customers")
     times_s = sorted(round(random.uniform(0, seconds), 6) for _ in range(CUSTOMERS))
-    kept = [strike for strike in strikes[::4] if strike.fault != RollingUpgrade.name]
+    kept_strikes = [strike for strike in strikes[::4] if strike.fault != RollingUpgrade.name]
     visits = tuple(Visit(number, at_s) for number, at_s in enumerate(times_s))
-    return Plan(seed, seconds, tuple(kept), visits, sites, disaster=disaster)
+    return Plan(seed, seconds, tuple(kept_strikes), visits, sites, disaster=disaster)
 
 
 async def run_disaster(
@@ -85,11 +88,11 @@ async def run_disaster(
         if plan.disaster in RESTORES
         else Outage(plan.disaster, cluster, at_s)
     )
-    business = Business(cluster, headers, offers, disaster.moments)
+    workload = Business(cluster, headers, offers, disaster.moments)
 
     async def serve(visit: Visit) -> None:
         await asyncio.sleep(visit.at_s)
-        await business.serve(cluster.chance.dice(f"customer {visit.number}"))
+        await workload.serve(cluster.chance.dice(f"customer {visit.number}"))
 
     customers = asyncio.gather(*map(serve, plan.visits))
     cluster.buggify.calm = False
@@ -98,16 +101,16 @@ async def run_disaster(
     fault_task.cancel()
     await nemesis.heal()
     nemesis.say(plan.disaster)
-    violations = await disaster.strike(business)
+    violations = await disaster.strike(workload)
     nemesis.say("recovery")
     await customers
     hasten_notices(cluster)
     violations += await await_convergence(cluster)
-    violations += await _unfinished_work(cluster, business)
-    violations += await disaster.follow_up(business)
+    violations += await _unfinished_work(cluster, workload)
+    violations += await disaster.follow_up(workload)
     violations += await await_convergence(cluster)
-    violations += await _unfinished_work(cluster, business)
-    violations += disaster.check(business)
+    violations += await _unfinished_work(cluster, workload)
+    violations += disaster.check(workload)
     violations += await checks.check_run(
         cluster, recorder.exchanges, mailbox, observer, disaster.excused_payments
     )
@@ -122,22 +125,28 @@ async def _start(cluster: Cluster) -> dict[str, str]:
             host = cluster.add(f"{kind}-{number}", kind)
             host.release = NEW_RELEASE
             cluster.ensure_running(host)
-    stored, key = new_api_key("acme", [Scope.WRITE, Scope.ADMIN], cluster.chance.of("api key"), cluster.clock)
-    await cluster.access.add(stored)
+    key_record, key = new_api_key(
+        "acme", [Scope.WRITE, Scope.ADMIN], cluster.chance.of("api key"), cluster.clock
+    )
+    await cluster.access.add(key_record)
     while any(host.service is None for host in cluster.hosts.values()):  # noqa: ASYNC110 - time is virtual
         await asyncio.sleep(POLL_INTERVAL_S)
     return {"authorization": f"Bearer {key}"}
 
 
-async def _unfinished_work(cluster: Cluster, business: Business) -> list[str]:
+async def _unfinished_work(cluster: Cluster, workload: Business) -> list[str]:
     """Report unfinished jobs, partly completed bookings and wrongly recorded bank transfers."""
     store = RecordStore(cluster.shop.stored_documents, cluster.signer, cluster.chance.of("checks"), KIND, Job)
     jobs = {record.id: record.value for record in await store.page("acme", _JOBS_MAX)}
     registrations = cluster.registrations
-    forgotten = business.forgotten_cancellations
-    excused = {registration.booking for registration in registrations if registration.id in forgotten}
+    interrupted = workload.forgotten_cancellations
+    exempt_bookings = {
+        registration.booking for registration in registrations if registration.id in interrupted
+    }
     return [
         *unfinished_jobs(jobs),
-        *half_bookings(registration for registration in registrations if registration.booking not in excused),
-        *misrecorded_transfers(business.transfers, registrations),
+        *half_bookings(
+            registration for registration in registrations if registration.booking not in exempt_bookings
+        ),
+        *misrecorded_transfers(workload.transfers, registrations),
     ]

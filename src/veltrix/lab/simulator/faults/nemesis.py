@@ -1,8 +1,8 @@
 """The nemesis is the simulator's fault injector. It decides from the seed what fails, when, and how long.
 
 Each run enables a random half of the faults, with random frequencies. Every injected fault (strike) has its
-own number and random stream, so omitting one does not change the others. `calm` ends all faults: a core of
-hosts stays healthy from then on, and the others may stay broken.
+own number and random stream, so omitting one does not change the others. After `end_faults`, at least one
+host of each kind stays healthy, and the others may stay broken.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ FAULTS: Final[dict[str, type[Fault]]] = {
 MEAN_PAUSE_S: Final = 0.8
 ENABLED_SHARE: Final = 0.5
 BROKEN_SHARE: Final = 0.6
-"""The share of hosts outside of the core that stay broken."""
+"""The probability that a redundant host stays broken after the faults end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ class Nemesis:
 
     @property
     def reached(self) -> Counter[str]:
-        """Return how often each fault happened, each `site …` was active, and each `mark …` was passed."""
+        """The number of times that each fault, `buggify` site and `sometimes` mark was reached."""
         buggify = self._cluster.buggify
         reached = Counter(self._context.reached)
         reached.update({f"site {site}": count for site, count in buggify.reached.items()})
@@ -83,13 +83,13 @@ class Nemesis:
         return self._context.story
 
     async def inject_faults(self) -> None:
-        """Inject one fault after the other until `calm`."""
-        names, shares = list(self.shares), list(self.shares.values())
+        """Inject one fault after another until `heal` is called."""
+        names, weights = list(self.shares), list(self.shares.values())
         while True:
             await asyncio.sleep(self._random.expovariate(1 / MEAN_PAUSE_S))
             if self._calm:
                 return
-            (name,) = self._random.choices(names, shares)
+            (name,) = self._random.choices(names, weights)
             strike = Strike(len(self.strikes), self._cluster.loop.time(), name)
             self.strikes.append(strike)
             if self._only is None or strike.number in self._only:
@@ -103,15 +103,16 @@ class Nemesis:
         task.add_done_callback(self._running.discard)
 
     async def calm(self) -> None:
-        """End all faults, then permanently break some redundant hosts, without which the cluster must
-        recover.
+        """End all faults, then permanently break some redundant hosts.
+
+        The cluster must recover without them.
         """
         await self.heal()
         self.say("calm")
         self._leave_broken(self._random)
 
     def say(self, event: str) -> None:
-        """Append an event to `story`."""
+        """Append an event to the fault log."""
         self._context.record(event)
 
     async def heal(self) -> None:

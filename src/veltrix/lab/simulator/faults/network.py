@@ -17,16 +17,16 @@ from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 async def cut(context: FaultContext, random: Random, fault: str, *, inward: bool, outward: bool) -> None:
     """Separate a host from some engines for a while."""
     network, host = context.cluster.network, context.random_host(random)
-    others = [name for name in ENGINES if random.random() < 0.6] or [ENGINES[0]]
+    engines = [name for name in ENGINES if random.random() < 0.6] or [ENGINES[0]]
     direction = "both ways" if inward and outward else "inward" if inward else "outward"
-    context.record(fault, f"{host.name} {direction} from {', '.join(others)}")
-    network.cut(host.name, inward=inward, outward=outward, others=others)
+    context.record(fault, f"{host.name} {direction} from {', '.join(engines)}")
+    network.cut(host.name, inward=inward, outward=outward, others=engines)
     try:
         await context.sleep_randomly(random)
     finally:
-        for other in others:
-            network.cuts.discard((host.name, other))
-            network.cuts.discard((other, host.name))
+        for engine in engines:
+            network.cuts.discard((host.name, engine))
+            network.cuts.discard((engine, host.name))
 
 
 class Cut(Fault):
@@ -55,10 +55,10 @@ class Clog(Fault):
 
     async def happen(self, context: FaultContext, random: Random) -> None:
         network, host = context.cluster.network, context.random_host(random)
-        others = [name for name in ENGINES if random.random() < 0.5] or [ENGINES[0]]
-        pairs = [(host.name, other) for other in others] + [(other, host.name) for other in others]
+        engines = [name for name in ENGINES if random.random() < 0.5] or [ENGINES[0]]
+        pairs = [(host.name, other) for other in engines] + [(other, host.name) for other in engines]
         pairs = [pair for pair in pairs if random.random() < 0.7]
-        context.record(self.name, f"{host.name} and {', '.join(others)}")
+        context.record(self.name, f"{host.name} and {', '.join(engines)}")
         for pair in pairs:
             network.clog(*pair)
         try:
@@ -72,10 +72,10 @@ class Clog(Fault):
 class _NetworkDisturbance(Fault):
     """Changes how the network treats all messages."""
 
-    async def disturb(self, context: FaultContext, random: Random, **levels: float) -> None:
+    async def disturb(self, context: FaultContext, random: Random, **settings: float) -> None:
         """Change the network's behaviour for a while."""
         context.record(self.name)
-        with context.override(context.cluster.network.behaviour, **levels):
+        with context.override(context.cluster.network.behaviour, **settings):
             await context.sleep_randomly(random)
 
 
@@ -128,7 +128,7 @@ NETWORK_FAULTS: Final = (Cut, OneWayCut, Clog, Loss, Delay, Reorder, Duplicate, 
 
 
 IN_FLIGHT_S: Final = 0.0008
-"""This soon after sending, a message has usually arrived and its answer has not."""
+"""A delay after which a request has usually reached the server, but its response has not yet returned."""
 
 
 LINGER_S: Final = 0.1

@@ -21,6 +21,7 @@ from veltrix.ports.system import Clock
 
 STEP_MS: Final = 4_000
 SLOW_STEP_S: Final = 0.002
+"""The virtual time that each event-loop step of a slow process takes."""
 
 
 async def crash_once(context: FaultContext, fault: str, host: Host, downtime_s: float) -> None:
@@ -168,7 +169,7 @@ def _adoption_command(partition: int, clock: Clock) -> Envelope:
 
 
 class ClockStep(Fault):
-    """A host's clock is changed. Its process notices at once, or restarts."""
+    """A host's clock jumps. In 70% of the cases, its process also crashes and restarts."""
 
     name = "clock_step"
 

@@ -17,10 +17,7 @@ LONG_S: Final = 3.5
 
 
 class FaultContext:
-    """The cluster into which faults are injected.
-
-    `story` logs the injections, and `reached` counts them by fault name.
-    """
+    """The cluster into which faults are injected, with a log and counts of the injections."""
 
     def __init__(self, cluster: Cluster, mailbox: UnreliableMailbox) -> None:
         self.cluster = cluster
@@ -46,35 +43,35 @@ class FaultContext:
         await asyncio.sleep(random.expovariate(1 / mean_s))
 
     @contextmanager
-    def override(self, target: Any, **levels: Any) -> Generator[None]:
+    def override(self, target: Any, **values: Any) -> Generator[None]:
         """Set attributes for a while.
 
         Where faults overlap the worst value applies: the greatest, or False for what is normally true. The
         last fault to end restores the original value.
         """
-        for name, level in levels.items():
+        for name, value in values.items():
             key = id(target), name
             self._targets[id(target)] = target
             self._originals.setdefault(key, getattr(target, name))
-            self._levels.setdefault(key, []).append(level)
+            self._levels.setdefault(key, []).append(value)
             setattr(target, name, self._worst(key))
         try:
             yield
         finally:
-            for name, level in levels.items():
+            for name, value in values.items():
                 key = id(target), name
-                self._levels[key].remove(level)
+                self._levels[key].remove(value)
                 setattr(target, name, self._worst(key))
 
     def _worst(self, key: tuple[int, str]) -> Any:
-        levels = self._levels[key]
-        if not levels:
+        values = self._levels[key]
+        if not values:
             return self._originals[key]
-        return min(levels) if isinstance(levels[0], bool) else max(levels)
+        return min(values) if isinstance(values[0], bool) else max(values)
 
 
 class Fault:
-    """One kind of fault. `share` is its frequency relative to the others in runs that enable it."""
+    """One kind of fault. `weight` is its frequency relative to the others in runs that enable it."""
 
     name: ClassVar[str]
     share: ClassVar[float] = 1.0
@@ -134,6 +131,9 @@ class UnreliableMailbox:
         return Attempt(Sent.ACCEPTED)
 
     def _is_overdue(self, notice: str) -> bool:
+        """Return whether the sender's lease has expired, although the sender is not slowed and was not
+        paused.
+        """
         loop = self._cluster.loop
         process = loop.process()
         claimed_s, ends_s = self._cluster.engines.claims.get((process.host, notice), (0.0, loop.time()))

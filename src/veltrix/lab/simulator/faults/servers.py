@@ -143,10 +143,10 @@ class LogLeaderChange(Fault):
 class _ChangedBehaviour(Fault):
     """Changes how an engine behaves."""
 
-    async def change(self, context: FaultContext, random: Random, target: Any, **levels: Any) -> None:
+    async def change(self, context: FaultContext, random: Random, target: Any, **settings: Any) -> None:
         """Change attributes for a while."""
         context.record(self.name)
-        with context.override(target, **levels):
+        with context.override(target, **settings):
             await context.sleep_randomly(random)
 
 

@@ -15,6 +15,10 @@ from veltrix.lab.simulator.series import OrganizerAsk
 from veltrix.lab.simulator.workload import ask_until_answered
 
 _HALL: Final = "[front]\nA-C: 1-4 _ 5-9\n[back]\nD-F: 1-8 9"
+"""The seating plan: two zones, each with three rows of nine seats.
+
+An appended "x" blocks seat 9 at the back.
+"""
 _ROWS: Final = {"front": "ABC", "back": "DEF"}
 
 

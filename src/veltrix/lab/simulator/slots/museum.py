@@ -64,10 +64,12 @@ class Museum:
         path, tickets = f"/v1/registrations/{order['link']}", order["registration"]["seats"]
         ticket = random.choice(tickets)
         if roll < 0.65:
-            family = [
+            entry_ticket_numbers = [
                 other["number"] for other in tickets if other["category"] == ticket["category"] == "std"
             ]
-            swap = {"seat": ticket["number"], "together": family} | _random_slot(random, ticket["category"])
+            swap = {"seat": ticket["number"], "together": entry_ticket_numbers} | _random_slot(
+                random, ticket["category"]
+            )
             await self._ask(random, f"{path}/move", swap)
         elif roll < 0.85:
             await self._ask(
