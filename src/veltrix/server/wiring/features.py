@@ -173,7 +173,7 @@ class RegistrationParts:
         )
         self.actions = _registration_operations(base)
         self.added_tickets = AddedTickets(self.actions, self.invitation_links)
-        self.register_without_invoice = register_handler(wish=None)
+        self.register_without_invoice = register_handler(build_invoice_request=None)
         self.offers = TransferOfferOperations(
             base.ports.queries,
             base.ports.vault,
