@@ -27,7 +27,7 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.domain.orders.groups import seat_count
+from veltrix.domain.orders.groups import first_seats
 from veltrix.domain.orders.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
@@ -260,6 +260,16 @@ class ImportRun:
             summary_line.file = self._file.file
         yield _encoder.encode(summary_line) + b"\n"
 
+    def _request_body(self, row: ImportRow) -> RegisterBody:
+        """Return a row's request. An export lists each member of a group ticket, even without answers."""
+        body = row.body()
+        if row.registration:
+            type_keys = [ticket.category for ticket in body.seats]
+            for index, group_start in enumerate(first_seats(self._cached_event.event.spec, type_keys)):
+                if index != group_start:
+                    body.seats[index].joins_group = body.seats[index].answers_later = True
+        return body
+
     async def _validate_rows(self) -> list[_ValidatedRow]:
         rows = []
         first_rows: dict[tuple[str, str], int] = {}
@@ -271,10 +281,9 @@ class ImportRun:
             if row.left_out is not None:
                 continue
             try:
-                checked.body, spec = row.body(), self._cached_event.event.spec
-                for ticket in checked.body.seats if row.registration else ():  # an export lists each person
-                    ticket.joins_group = seat_count(spec, ticket.category) > 1 or UNSET
-                body = sanitize_body(row.body())  # a copy, because the fingerprint is made of the original
+                checked.body, spec = self._request_body(row), self._cached_event.event.spec
+                # Sanitize a copy, because the fingerprint is made of the original.
+                body = sanitize_body(self._request_body(row))
                 form, private_domains = self._form, self._settings.current.private_domains
                 email, checked.version = validate_registration(
                     body,

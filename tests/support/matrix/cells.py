@@ -27,7 +27,7 @@ MAIN_INTERLUDES = ("nothing", "day passes", "day is cancelled")
 FIXED_COMBINATIONS = (
     ("second ticket cheaper", "limited code", "late joiners"),
     ("extra", "bank transfer"),
-    ("tables", "group ticket"),
+    ("tables", "question", "group ticket"),
 )
 """Feature combinations that run with every main interlude, and with every interlude in a full run."""
 DRAW_DELAY = timedelta(minutes=20)
