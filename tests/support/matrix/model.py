@@ -11,6 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 from fractions import Fraction
+from math import ceil
 
 from tests.support.matrix.axes import AMENDING_WAYS, FILE_QUESTION, WAYS_KEEPING_SEATS, Way
 from tests.support.matrix.cells import Cell
@@ -81,7 +82,8 @@ class Model:
         if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:
             returned = self._total(tickets[:1], len(items))
         terms = self._cell.before if Rule.KEEPS_TERMS in self._differences else self._sale
-        return Outcome(tuple(tickets), total, returned * terms.event["refund_steps"][0]["percent"] // 100)
+        refund_percent = terms.event["refund_steps"][0]["percent"]
+        return Outcome(tuple(tickets), total, ceil(Fraction(returned * refund_percent, 100)))
 
     def _requested_seats(self) -> list[Json]:
         lacking = lacking_fields(self._differences)
@@ -176,9 +178,9 @@ class Model:
             if self._needs_next_step and item["category"] == TESTED_TYPE
             else item["category"]
         )
-        price = item.get(
-            "price_minor", _price(original_type if keeps_price else self._sale.categories[type_key])
-        )
+        price = _price(original_type if keeps_price else self._sale.categories[type_key])
+        if not self._is_stated(item):
+            price = item.get("price_minor", price)
         price = 0 if Rule.PREPAID in self._differences else int(price * self._share(item))
         starts = [
             DAYS[day] + SLOT_DELAY * ("slot" in item)
@@ -219,14 +221,8 @@ class Model:
         return Rule.STATED_PRICE in self._differences and "price_minor" in item
 
     def _is_freely_priced(self, item: Json) -> bool:
-        """Return whether the request chooses the price: an explicit price, a donation, or pay what you
-        want.
-        """
-        return (
-            self._is_stated(item)
-            or item["category"] == DONATION
-            or "minimum_minor" in self._sale.categories[item["category"]]
-        )
+        """Return whether the ticket is a donation, or has a price that buyers choose."""
+        return item["category"] == DONATION or "minimum_minor" in self._sale.categories[item["category"]]
 
     def _total(self, tickets: list[Ticket], party_size: int) -> int:
         """Sum the prices, most expensive first. Each ticket gets the better of code and quantity discount."""
@@ -235,12 +231,15 @@ class Model:
         for ticket in sorted(tickets, key=lambda ticket: -ticket.price_minor):
             code = self._sale.event["access_codes"][0] if ticket.uses_code else {}
             code_percent = code.get("discount", {}).get("percent", 0)
-            percent = 0 if self._is_stated(ticket.seat) else code_percent
+            percent = code_percent
             if not self._is_freely_priced(ticket.seat):
                 position += 1
                 percent = max(code_percent, self._quantity_percent(position, party_size))
             extras = sum(_price(self._sale.categories[extra["category"]]) for extra in extras_of(ticket.seat))
-            total += (ticket.price_minor * (100 - percent) + extras * (100 - code_percent)) // 100
+            price = ticket.price_minor
+            if self._is_stated(ticket.seat):  # gets no discount, but counts for the other tickets' discounts
+                price, percent = ticket.seat["price_minor"], 0
+            total += (price * (100 - percent) + extras * (100 - code_percent)) // 100
         return total
 
     def _quantity_percent(self, position: int, party_size: int) -> int:
