@@ -43,9 +43,7 @@ async def test_open_payment_has_url_and_paid_one_has_amount_and_reference(harnes
     opened = await harness.adapter.open(harness.account, opening())
     assert (opened.state, opened.paid_minor) == (ProviderPaymentState.OPEN, 0)
     assert opened.url.startswith("http")
-    assert await harness.adapter.look(harness.account, opened.id) == replace(
-        opened, reference=opened.reference
-    )
+    assert await harness.adapter.look(harness.account, opened.id) == opened
     await harness.pay(opened.id)
     payment = await harness.adapter.look(harness.account, opened.id)
     assert (payment.state, payment.paid_minor, payment.url) == (ProviderPaymentState.PAID, 30_000, "")

@@ -81,10 +81,7 @@ def test_tag_is_invalid_for_another_registration_event_or_ticket(
     assert ticket is not None
     assert SIGNER.verify_link(Link(other, link.tag), holder=1) == (registration == other)
     assert SIGNER.verify_ticket(ticket, other_event, holder=1) == (event == other_event)
-    assert (
-        not SIGNER.verify_ticket(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, holder=1)
-        or seat == 2**32 - 1
-    )
+    assert not SIGNER.verify_ticket(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, holder=1)
 
 
 @given(secrets, secrets)

@@ -224,8 +224,6 @@ async def test_forbidden_patch_of_an_open_event_names_the_field(patch, field):
     async with running_platform() as platform:
         event = await platform.open_event()
         response = await platform.organizer.patch(f"/v1/events/{event}", json=patch)
-        if field == "/status":  # a read-only field
-            assert response.status_code in (200, 422)
         assert response.status_code == 422
         assert field in [error["field"] for error in response.json()["errors"]]
 

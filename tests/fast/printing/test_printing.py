@@ -124,7 +124,7 @@ async def test_badges_follow_the_design_and_are_sorted_by_last_name():
         order = [text.index(name) for name in ("Ada", "Zoë", "Ludwig", "Wolf")]
         assert order == sorted(order)
         colours = page.render(scale=1).to_pil().convert("RGB").getcolors(1 << 20)
-        assert max(colours, key=lambda entry: entry[0] * (entry[1] == (0xC2, 0x41, 0x0C)))[0] > 1000
+        assert sum(pixels for pixels, colour in colours if colour == (0xC2, 0x41, 0x0C)) > 1000
 
 
 @pytest.mark.parametrize("labels", ["L4785", "L7160", "90x55", "74x105"])

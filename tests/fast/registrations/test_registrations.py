@@ -14,7 +14,6 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
-from veltrix.domain.identifiers import raw_of
 
 HOLDS = {"holds": {"ttl_s": 600}}
 FORM = {
@@ -395,12 +394,12 @@ async def test_log_contains_no_links_ticket_codes_or_names():
         records = await platform.log.read(partition=0, offset=0, max_records=100, wait_s=0.0)
         link = platform.signer.read_link(created["link"])
         assert link is not None
+        assert records
         for record in records:
             assert created["link"].encode() not in record.value
             assert created["registration"]["seats"][0]["ticket"].encode() not in record.value
             assert link.tag not in record.value
             assert b"Ada" not in record.value
-        assert raw_of(created["registration"]["id"])
 
 
 async def test_patch_racing_with_a_transfer_gets_a_version_conflict():

@@ -421,11 +421,11 @@ class SimNotices(_Store):
         self._claims, self._leases = engines.claims, engines.leases
 
     async def claim(
-        self, now_ms: int, limit: int, lease_ms: int, shares: ConcurrencyLimits | None = None
+        self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[Claimed]:
         """Claim due notices."""
         requested_s, host = self._network.loop.time(), self._network.loop.process().host
-        claimed: list[Claimed] = await self._call("claim", now_ms, limit, lease_ms, shares)
+        claimed: list[Claimed] = await self._call("claim", now_ms, limit, lease_ms, allowed)
         for claim in claimed:
             ends_s = requested_s + lease_ms / 1000
             self._claims[host, claim.notice.id] = requested_s, ends_s

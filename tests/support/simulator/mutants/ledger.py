@@ -18,9 +18,6 @@ _RELAYED = """    async def relayed(
     ) -> None:
         self._check_open()
 """
-_TERM_CHECK = (
-    "        if found.head.term > term or (found.head.term == term and found.head.owner != owner):\n"
-)
 _RAISE_FENCED = """            raise Fenced(
                 f"partition {partition} is owned by"""
 _SPLIT_COMMIT_METHODS = '''    async def put_rows(self, changes, staged=None):

@@ -12,8 +12,6 @@ _DISPATCHER = "veltrix.notification.dispatcher"
 _PLANNER = "veltrix.notification.planner"
 _NOTICES = "veltrix.adapters.memory.notices"
 _ROWS = "veltrix.adapters.memory.notice_rows"
-_CLAIM = "        claimed = await self.notices.claim(now_ms, most, round(lease_s * 1000), allowed)\n"
-_LATE = '        if buggify("dispatcher.late_answer"):\n            await asyncio.sleep(LATE_S)\n'
 _CLOCK = "veltrix.notification.shared_clock"
 _CAS = '        if at != after_seq:\n            raise Fenced(f"the inbox of partition'
 

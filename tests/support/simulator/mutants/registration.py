@@ -10,7 +10,6 @@ _GATEWAY = "veltrix.commands.gateway"
 _ERASURES = "veltrix.organizers.privacy.erasures"
 _PAYLOADS = "veltrix.organizers.privacy.stored_payloads"
 _SUBMITTER = "veltrix.commands.submitter"
-_DECISIONS = "veltrix.commands.decisions"
 
 MUTANTS = (
     Mutant(
