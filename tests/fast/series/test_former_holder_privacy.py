@@ -1,4 +1,8 @@
-"""A former holder learns of the recipient's other date only if the former holder's money moves there."""
+"""Tests what a former ticket holder (the giver) can see after the recipient rebooks to another date.
+
+The giver sees the new date only if the giver's payment moves there. With `whole`, the entire registration is
+transferred; otherwise only its ticket is. `/money-returns` is the refund endpoint.
+"""
 
 import re
 
@@ -16,14 +20,17 @@ PAID_ONLINE = {"payment": {"online": {}}, "categories": [{"key": "std", "price":
 
 
 async def give_away_and_cancel_date(platform, provider, event, whole):
-    """Return the giver's link and payment id, and the id of the recipient's registration."""
+    """Buy a ticket, transfer it to Bo and cancel the event.
+
+    Return the giver's link, the payment id and the id of the recipient's registration.
+    """
     registration, link, payment = await buy_online(platform, provider, event)
     body = BO if whole else BO | {"seat": 1}
     assert (await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)).is_success
     assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
     if whole:
-        return platform.signer.order_link(registration, 1), payment, registration
-    return link, payment, received_id(registration, 1)
+        return platform.signer.order_link(registration, holder=1), payment, registration
+    return link, payment, received_id(registration, ticket_number=1)
 
 
 async def visible_to(platform, link):
@@ -36,36 +43,40 @@ async def visible_to(platform, link):
 async def test_refunded_giver_sees_no_change_when_the_recipient_buys_another_date(whole):
     async with online_shop() as (platform, provider, _):
         _, events = await create_rebookable_series(platform, **PAID_ONLINE)
-        giver, payment, received = await give_away_and_cancel_date(platform, provider, events[0], whole)
-        await platform.organizer.post(f"/v1/registrations/{received}/money-returns", json={})
+        giver_link, payment, recipient_id = await give_away_and_cancel_date(
+            platform, provider, events[0], whole
+        )
+        await platform.organizer.post(f"/v1/registrations/{recipient_id}/money-returns", json={})
         await wait_for_recorded_refund(platform, provider, payment, 2500)
-        before = await visible_to(platform, giver)
+        before = await visible_to(platform, giver_link)
 
-        moved = await submit_date_change(platform, await link_of(platform, received), events[1])
-        (recipient,) = re.findall(r"/r/(\w+)", moved.headers["location"])
-        assert await visible_to(platform, giver) == before
+        moved = await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
+        (recipient_link,) = re.findall(r"/r/(\w+)", moved.headers["location"])
+        assert await visible_to(platform, giver_link) == before
 
-        provider.pay((await start_online_payment(platform, recipient))["id"])
-        await platform.public.get(f"/r/{recipient}/paid")
-        assert await visible_to(platform, giver) == before
-        left = await platform.ledger.registration(received)
-        bought = await platform.ledger.registration(left.account.rebooked.to)
-        assert (bought.status, paying_previous_holders(bought)) == ("confirmed", [])
+        provider.pay((await start_online_payment(platform, recipient_link))["id"])
+        await platform.public.get(f"/r/{recipient_link}/paid")
+        assert await visible_to(platform, giver_link) == before
+        original = await platform.ledger.registration(recipient_id)
+        replacement = await platform.ledger.registration(original.account.rebooked.to)
+        assert (replacement.status, paying_previous_holders(replacement)) == ("confirmed", [])
 
 
 async def test_giver_sees_the_date_that_the_givers_money_pays_for(whole):
     async with online_shop() as (platform, provider, _):
         _, events = await create_rebookable_series(platform, **PAID_ONLINE)
-        giver, _, received = await give_away_and_cancel_date(platform, provider, events[0], whole)
-        await submit_date_change(platform, await link_of(platform, received), events[1])
-        assert re.search(r"25\sMar", await read(platform, f"/r/{giver}"))
+        giver_link, _, recipient_id = await give_away_and_cancel_date(platform, provider, events[0], whole)
+        await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
+        assert re.search(r"25\sMar", await read(platform, f"/r/{giver_link}"))
 
 
 async def test_rules_12_still_charge_the_refunded_giver(whole):
     async with online_shop(rules_version=12) as (platform, provider, _):
         _, events = await create_rebookable_series(platform, **PAID_ONLINE)
-        giver, payment, received = await give_away_and_cancel_date(platform, provider, events[0], whole)
-        await platform.organizer.post(f"/v1/registrations/{received}/money-returns", json={})
+        giver_link, payment, recipient_id = await give_away_and_cancel_date(
+            platform, provider, events[0], whole
+        )
+        await platform.organizer.post(f"/v1/registrations/{recipient_id}/money-returns", json={})
         await wait_for_recorded_refund(platform, provider, payment, 2500)
-        await submit_date_change(platform, await link_of(platform, received), events[1])
-        assert "€25 to pay" in await read(platform, f"/r/{giver}")
+        await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
+        assert "€25 to pay" in await read(platform, f"/r/{giver_link}")

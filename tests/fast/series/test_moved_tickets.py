@@ -47,12 +47,12 @@ async def move(platform, link, event):
 
 async def cancel_tickets_in_turn(platform, link, indexes):
     """Cancel the tickets at `indexes` in turn. Return (refund, remaining total) in cents after each."""
-    seats, sums = (await registration(platform, link))["seats"], []
+    tickets, amounts = (await registration(platform, link))["seats"], []
     for index in indexes:
-        returned = accepted(await post_as_holder(platform, link, "cancel", seat=seats[index]["number"]))
+        returned = accepted(await post_as_holder(platform, link, "cancel", seat=tickets[index]["number"]))
         payment = returned["registration"]["payment"]
-        sums.append((payment.get("refund_minor", 0), payment["total_minor"]))
-    return sums
+        amounts.append((payment.get("refund_minor", 0), payment["total_minor"]))
+    return amounts
 
 
 def random_terms(random):
@@ -72,7 +72,7 @@ def random_terms(random):
     }
 
 
-@pytest.mark.parametrize("seed", seeds(12, 100))
+@pytest.mark.parametrize("seed", seeds(quick=12, full=100))
 async def test_moved_and_unmoved_orders_get_the_same_refunds(seed):
     """Of two equal orders, one moves to earlier or later dates, whose terms and prices may differ."""
     random = Random(seed)
@@ -85,10 +85,10 @@ async def test_moved_and_unmoved_orders_get_the_same_refunds(seed):
         ]
         for event in (origin, *targets):
             if random.random() < 0.5:
-                categories = [ticket_type("std", random.choice([3000, 4000, 5000]))]
-                await change_event(platform, event, categories=categories, **random_terms(random))
-        first_ms = (await platform.ledger.event(events[0])).event.spec.starts_ms()
-        wall_clock.move_to(first_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
+                ticket_types = [ticket_type("std", random.choice([3000, 4000, 5000]))]
+                await change_event(platform, event, categories=ticket_types, **random_terms(random))
+        first_start_ms = (await platform.ledger.event(events[0])).event.spec.starts_ms()
+        wall_clock.move_to(first_start_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
         for target in targets:
             moved_link = accepted(await as_staff(platform, moved_link, "other-dates", event=target))["link"]
         indexes = random.sample(range(count), count)
@@ -109,7 +109,7 @@ async def test_refund_deadlines_of_the_purchase_count_from_the_new_date():
         assert await cancel_tickets_in_turn(platform, link, [0]) == [(4000, 0)]
 
 
-@pytest.mark.parametrize("seed", seeds(3, 20))
+@pytest.mark.parametrize("seed", seeds(quick=3, full=20))
 async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
     """A code's use counts on the date of purchase, and only cancelling an unmoved order frees it."""
     random = Random(seed)
@@ -130,7 +130,8 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
             link, current_event, has_moved = orders.pop(random.randrange(len(orders)))
             if event == current_event:
                 accepted(await post_as_holder(platform, link, "cancel"))
-                uses[event] -= not has_moved
+                if not has_moved:
+                    uses[event] -= 1
             else:
                 orders.append((await move(platform, link, event), event, True))
             for date, expected in uses.items():
@@ -157,8 +158,8 @@ async def test_a_single_use_code_gives_one_ticket():
 
 async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
     async with running_platform() as platform:
-        categories = [ticket_type("std", 4000), ticket_type("vip", 9000)]
-        _, events = await priced_series(platform, categories=categories, access_codes=[HALF_PRICE_CODE])
+        ticket_types = [ticket_type("std", 4000), ticket_type("vip", 9000)]
+        _, events = await priced_series(platform, categories=ticket_types, access_codes=[HALF_PRICE_CODE])
         link = await paid_order(platform, events[0], access_code="HALF", payment="at_door")
         link = await move(platform, await move(platform, link, events[1]), events[2])
         upgraded = accepted(await as_staff(platform, link, "move", seat=1, category="vip"))
@@ -166,7 +167,7 @@ async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
 
 
 @pytest.mark.parametrize(
-    "target",
+    "target_settings",
     [
         {"form": {"version": 2, "questions": [DIET, DIET | {"key": "size"}]}},
         {"form": {"version": 2, "questions": []}},
@@ -179,19 +180,19 @@ async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
         {"categories": [ticket_type("std", 0)], "payment": None, "refund_steps": []},
     ],
 )
-async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target):
+async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target_settings):
     """The order keeps its answers, its price and its refund, although a guest has yet to answer."""
     async with running_platform() as platform:
         _, events = await priced_series(platform, form={"questions": [DIET]})
-        seats = [
+        tickets = [
             {"category": "std", "answers": {"diet": "vegan"}},
             {"category": "std", "answers_later": True},
         ]
-        link = accepted(await platform.register(events[0], person(payment="transfer") | {"seats": seats}))[
+        link = accepted(await platform.register(events[0], person(payment="transfer") | {"seats": tickets}))[
             "link"
         ]
         accepted(await as_staff(platform, link, "payments", amount_minor=8000))
-        await change_event(platform, events[1], **target)
+        await change_event(platform, events[1], **target_settings)
         link = await move(platform, link, events[1])
         moved = await registration(platform, link)
         assert (moved["status"], moved["seats"][0]["answers"]) == ("confirmed", {"diet": "vegan"})
@@ -236,18 +237,18 @@ async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monk
         link = await paid_order(platform, events[0])
         await change_event(platform, events[1], refund_steps=[{"hours": 24, "percent": 50}])
 
-        async def update_first(*arguments):
+        async def adopt_rules_then_run_step(*arguments):
             await platform.adopt_newest_rules()
             return await run_step(*arguments)
 
-        monkeypatch.setattr(RebookingJob, step, update_first)
+        monkeypatch.setattr(RebookingJob, step, adopt_rules_then_run_step)
         assert await cancel_tickets_in_turn(platform, await move(platform, link, events[1]), [0]) == [
             (4000, 0)
         ]
         assert (await registration(platform, link))["status"] == "cancelled"
 
 
-@pytest.mark.parametrize("seed", seeds(1, 4))
+@pytest.mark.parametrize("seed", seeds(quick=1, full=4))
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
 def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
     """The process is killed after each of its writes in turn. Two tickets are never valid together."""
@@ -258,16 +259,16 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
         await process.service.start()
 
     async def scenario(simulation):
-        platform, interrupted = simulation.platform, set()
+        platform, interrupted_states = simulation.platform, set()
         _, (origin, target, *_) = await priced_series(platform, access_codes=[HALF_PRICE_CODE])
         writes = 1
-        for orders in range(1, 40):
-            link = await paid_order(platform, origin, f"P{orders}", access_code="HALF")
+        for order_count in range(1, 40):
+            link = await paid_order(platform, origin, f"P{order_count}", access_code="HALF")
             process = Process(simulation)
             await process.run(start_counting_writes(process))
             process.writes_left = writes
             if await process.post(f"/v1/registrations/{link}/other-dates", json={"event": target}):
-                if interrupted >= intermediate_states:
+                if interrupted_states >= intermediate_states:
                     return
                 # The main process claimed the job first, and made the remaining writes. Try again.
                 process.kill()
@@ -278,16 +279,16 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             statuses = [
                 status
                 for event in (origin, target)
-                for status in (await simulation.statuses(event))[orders - 1 :]
+                for status in (await simulation.statuses(event))[order_count - 1 :]
             ]
             assert statuses.count("confirmed") <= 1
-            interrupted.add(tuple(statuses))
+            interrupted_states.add(tuple(statuses))
             await asyncio.sleep(120)
             statuses = await simulation.statuses(origin) + await simulation.statuses(target)
-            assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == orders
+            assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == order_count
             payment = (await registration(platform, await move(platform, link, target)))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
-        pytest.fail(f"the request never ends, or was interrupted only in the states {interrupted}")
+        pytest.fail(f"the request never ends, or was interrupted only in the states {interrupted_states}")
 
     simulate(scenario, seed, rules)
 

@@ -60,7 +60,7 @@ class Outage:
 
 
 async def booking_stages(platform):
-    records = await platform.service.features.bookings.coordinator.records.page("acme", 100)
+    records = await platform.service.features.bookings.coordinator.records.page("acme", limit=100)
     return {record.value.stage for record in records}
 
 
@@ -141,15 +141,15 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
 
         async def append(envelope):
             await gateway.append_and_wait(
-                envelope, (await platform.ledger.event(envelope.event)).partition, 0, ""
+                envelope, (await platform.ledger.event(envelope.event)).partition, wait_s=0, trace=""
             )
 
         async def take_holds_like_0_7_0(record, envelopes):
             in_transit.extend(envelopes[:delayed_holds])
             for envelope in envelopes[delayed_holds:]:
                 await append(envelope)
-            old = replace(record.value, request="", progress_ms=0, stage=stage)
-            return await coordinator.records.change(record, old)
+            legacy_booking = replace(record.value, request="", progress_ms=0, stage=stage)
+            return await coordinator.records.change(record, legacy_booking)
 
         coordinator.take_holds = take_holds_like_0_7_0
         async with Outage(simulation, "processing"):
@@ -285,6 +285,6 @@ def test_a_visit_is_not_booked_for_the_next_holder_of_the_pass():
         ).is_success
         await asyncio.sleep(35)
         assert await simulation.taken(events[:1]) == [0]
-        assert await visits_left(platform, platform.signer.link(registration, 2)) == 3
+        assert await visits_left(platform, platform.signer.link(registration, holder=2)) == 3
 
     simulate(scenario)

@@ -62,29 +62,33 @@ async def test_rebooking_through_the_api_works_by_link_or_id_and_is_idempotent()
         offered = (await platform.public.get(path)).json()
         assert [item["event"] for item in offered["items"]] == events[1:]
         assert (await platform.public.post(path, json={"event": events[0]})).status_code == 409
-        new = (await platform.public.post(path, json={"event": events[2]})).json()
-        assert (await platform.public.post(path, json={"event": events[2]})).json() == new
+        first_rebooking = (await platform.public.post(path, json={"event": events[2]})).json()
+        assert (await platform.public.post(path, json={"event": events[2]})).json() == first_rebooking
         assert (await platform.public.post(path, json={"event": events[3]})).status_code == 409
-        assert (await platform.public.get(path)).json() == {"items": [], "instead": new, "next_cursor": None}
+        assert (await platform.public.get(path)).json() == {
+            "items": [],
+            "instead": first_rebooking,
+            "next_cursor": None,
+        }
         assert (await registration(platform, created["link"]))["status"] == "cancelled"
-        path = f"/v1/registrations/{new['registration']}/other-dates"
+        path = f"/v1/registrations/{first_rebooking['registration']}/other-dates"
         assert (await platform.public.post(path, json={"event": events[1]})).status_code == 401
-        last = (await platform.organizer.post(path, json={"event": events[1]})).json()
-        rebooked = await registration(platform, last["link"])
+        second_rebooking = (await platform.organizer.post(path, json={"event": events[1]})).json()
+        rebooked = await registration(platform, second_rebooking["link"])
         assert (rebooked["event"], rebooked["status"]) == (events[1], "confirmed")
 
 
 async def test_rebooking_moves_the_payment():
     async with running_platform() as platform:
-        priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
+        ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
         created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
         moved = await submit_date_change(platform, created["link"], events[1])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        rebooked, before = (
+        rebooked, original = (
             await registration(platform, new_link),
             await registration(platform, created["link"]),
         )
@@ -93,7 +97,7 @@ async def test_rebooking_moves_the_payment():
             3500,
             0,
         )
-        assert (before["status"], before["payment"]["paid_minor"], before["payment"]["due_minor"]) == (
+        assert (original["status"], original["payment"]["paid_minor"], original["payment"]["due_minor"]) == (
             "cancelled",
             0,
             0,
@@ -102,8 +106,8 @@ async def test_rebooking_moves_the_payment():
 
 async def test_rebooking_sends_only_a_confirmation_mail():
     async with running_platform() as platform:
-        priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
+        ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
         created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
@@ -115,22 +119,23 @@ async def test_rebooking_sends_only_a_confirmation_mail():
 async def test_rebooking_keeps_the_calendar_uid_and_raises_the_sequence():
     async with running_platform(partitions=3) as platform:
         _, events = await create_rebookable_series(platform)
-        link, uids_and_sequences = (await platform.register(events[0], person("Ada"))).json()["link"], []
+        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        uids, sequences = [], []
         for event in (*events[1:4], None):
             file = (await platform.public.get(f"/r/{link}/calendar.ics")).text
-            uids_and_sequences.append(re.search(r"UID:(\w+)", file)[1])
-            uids_and_sequences.append(int(re.search(r"SEQUENCE:(\d+)", file)[1]))
+            uids.append(re.search(r"UID:(\w+)", file)[1])
+            sequences.append(int(re.search(r"SEQUENCE:(\d+)", file)[1]))
             if event is not None:
                 moved = await submit_date_change(platform, link, event)
                 link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert len(set(uids_and_sequences[::2])) == 1
-        assert uids_and_sequences[1::2] == sorted(set(uids_and_sequences[1::2]))
+        assert len(set(uids)) == 1
+        assert sequences == sorted(set(sequences))
 
 
 async def test_rebooking_an_unpaid_order_holds_the_new_date():
     async with running_platform() as platform:
-        priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
+        ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
         link = (await platform.register(events[0], person("Ada", payment="transfer"))).json()["link"]
         before = await notice_kinds(platform)
         moved = await submit_date_change(platform, link, events[1])
@@ -192,8 +197,8 @@ async def test_rebooking_after_a_refund_requires_a_new_payment():
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
 
 
-@pytest.mark.parametrize(("days", "kept_minor"), [(3, 1750), (10, 0)])
-async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(days, kept_minor):
+@pytest.mark.parametrize(("days", "fee_minor"), [(3, 1750), (10, 0)])
+async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(days, fee_minor):
     """The full refund ends seven days (168 hours) before the original date, which is `days` away."""
     async with running_platform() as platform:
         soon = datetime.now(UTC) + timedelta(days=days)
@@ -212,7 +217,7 @@ async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
         for item in (await dates(platform, series))[1:]:
             page = (await platform.public.get(f"/r/{link}/date")).text
-            assert ("Refund deadlines stay the same" in page) == bool(kept_minor)
+            assert ("Refund deadlines stay the same" in page) == bool(fee_minor)
             link = (
                 (await submit_date_change(platform, link, item["event"]))
                 .headers["location"]
@@ -220,18 +225,17 @@ async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(
                 .partition("?")[0]
             )
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).is_success
-        assert (await registration(platform, link))["payment"]["total_minor"] == kept_minor
+        assert (await registration(platform, link))["payment"]["total_minor"] == fee_minor
 
 
-@pytest.mark.parametrize("hours", [100_000, None])
-async def test_rebooking_is_refused_when_too_late_or_disabled(hours):
-    """`hours=None` disables rebooking. Otherwise the clock moves past the 24-hour deadline."""
+@pytest.mark.parametrize("reason", ["too_late", "disabled"])
+async def test_rebooking_is_refused_when_too_late_or_disabled(reason):
     async with running_platform() as platform:
         series, events = await create_rebookable_series(platform)
-        if hours is None:
+        if reason == "disabled":
             await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
         link = (await platform.register(events[0], person("Ada"))).json()["link"]
-        if hours is not None:
+        if reason == "too_late":
             wall_clock.move_to(1_931_594_400_000)  # some hours before the first date
         assert not re.search(
             "Change date|Choose another date", (await platform.public.get(f"/r/{link}")).text
@@ -245,20 +249,22 @@ async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch)
     """The new invoice names the same buyer, even if the buyer's address is incomplete."""
     async with running_platform(rules_version=10) as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=priced, **TERMS)
-        ordered = person("Ada", payment="transfer", invoice={"name": "Example Engines Ltd", "city": "London"})
-        created = (await platform.register(events[0], ordered)).json()
+        ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
+        body = person("Ada", payment="transfer", invoice={"name": "Example Engines Ltd", "city": "London"})
+        created = (await platform.register(events[0], body)).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
         monkeypatch.setattr(limits, "INVOICE_ADDRESS_ABOVE_MINOR", {"EUR": 3000})  # now requires an address
         moved = await submit_date_change(platform, created["link"], events[1])
-        new = (await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0]))[
+        new_id = (await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0]))[
             "id"
         ]
-        before = (await platform.organizer.get(f"{path}/invoices")).json()["items"]
-        assert [item["about"] for item in before] == [None, before[0]["number"]]
-        (new_invoice,) = (await platform.organizer.get(f"/v1/registrations/{new}/invoices")).json()["items"]
+        original_invoices = (await platform.organizer.get(f"{path}/invoices")).json()["items"]
+        assert [item["about"] for item in original_invoices] == [None, original_invoices[0]["number"]]
+        (new_invoice,) = (await platform.organizer.get(f"/v1/registrations/{new_id}/invoices")).json()[
+            "items"
+        ]
         assert new_invoice["number"].endswith("-310325-0001")
         assert new_invoice["buyer"]["name"] == "Example Engines Ltd"
         assert (await notice_kinds(platform))[-1] == (events[0], "invoice"), "the buyer gets the credit note"
@@ -300,9 +306,9 @@ async def test_page_explains_that_no_date_has_the_same_price():
         series, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
         link = (await platform.register(events[0], person("Ada", payment="transfer"))).json()["link"]
         pricier = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
-        for item in events[1:]:
+        for event in events[1:]:
             assert (
-                await platform.organizer.patch(f"/v1/events/{item}", json={"categories": pricier})
+                await platform.organizer.patch(f"/v1/events/{event}", json={"categories": pricier})
             ).is_success
         page = (await platform.public.get(f"/r/{link}/date")).text
         assert "at the same price" in page
@@ -316,12 +322,14 @@ async def test_page_of_a_cancelled_date_says_when_rebooking_is_impossible():
         created = (
             await platform.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})
         ).json()
-        seat = created["registration"]["seats"][1]["number"]
-        offer = await platform.public.post(f"/v1/registrations/{created['link']}/offers", json={"seat": seat})
-        passed = await platform.public.post(
+        ticket_number = created["registration"]["seats"][1]["number"]
+        offer = await platform.public.post(
+            f"/v1/registrations/{created['link']}/offers", json={"seat": ticket_number}
+        )
+        accepted = await platform.public.post(
             f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": person("Bo")["contact"]}
         )
-        assert passed.is_success, passed.text
+        assert accepted.is_success, accepted.text
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         page = (await platform.public.get(f"/r/{created['link']}")).text
         assert "The date of this order can’t be changed." in page

@@ -79,11 +79,11 @@ async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fe
     Without refund steps, its refund is for the organizer to decide.
     """
     async with running_platform(partitions=3) as platform:
-        link, _, events = await create_paid_order(platform, 2, {"refund_steps": steps})
+        link, _, events = await create_paid_order(platform, seats=2, terms={"refund_steps": steps})
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
-        new = (await rebook(platform, link, events[1])).json()["link"]
+        new_link = (await rebook(platform, link, events[1])).json()["link"]
         assert await status_and_amounts(platform, link) == ("cancelled", fee_minor, 2500)
-        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 @both_rules
@@ -98,16 +98,16 @@ async def test_payments_with_and_without_a_reference_are_both_moved(rules):
             await platform.organizer.post(
                 f"/v1/registrations/{created['registration']['id']}/payments", json=payment
             )
-        new = (await rebook(platform, created["link"], events[1])).json()["link"]
+        new_link = (await rebook(platform, created["link"], events[1])).json()["link"]
         assert await status_and_amounts(platform, created["link"]) == ("cancelled", 0, 0)
-        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 @pytest.mark.parametrize(("action", "body"), [("transfer", BOB), ("cancel", {"seat": 2})])
 async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch, action, body):
     """The new seats are released without a mail, and the holder can try again."""
     async with running_platform() as platform:
-        link, path, events = await create_paid_order(platform, 2)
+        link, path, events = await create_paid_order(platform, seats=2)
         before_leaving(monkeypatch, lambda: platform.organizer.post(f"{path}/{action}", json=body))
         assert (await rebook(platform, link, events[1])).status_code == 409
         listed = (await platform.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
@@ -141,9 +141,9 @@ async def test_old_ticket_is_kept_if_the_target_is_cancelled_after_the_hold(monk
         link, _, events = await create_paid_order(platform)
 
         async def cancel_afterwards(*arguments):
-            new = await hold_seats(*arguments)
+            replacement = await hold_seats(*arguments)
             assert (await platform.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
-            return new
+            return replacement
 
         monkeypatch.setattr(RebookingJob, "_hold_seats", cancel_afterwards)
         assert (await rebook(platform, link, events[1])).status_code == 409
@@ -155,8 +155,8 @@ async def test_holder_can_rebook_again_if_the_target_was_cancelled_at_the_last_m
         link, _, events = await create_paid_order(platform)
         before_leaving(monkeypatch, lambda: platform.organizer.post(f"/v1/events/{events[1]}/cancel"))
         stranded = (await rebook(platform, link, events[1])).json()["link"]
-        new = (await rebook(platform, stranded, events[2])).json()["link"]
-        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
+        new_link = (await rebook(platform, stranded, events[2])).json()["link"]
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
@@ -165,8 +165,8 @@ async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
         created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         before_leaving(monkeypatch, lambda: platform.organizer.post(path, json={"amount_minor": 2500}))
-        new = (await rebook(platform, created["link"], events[1])).json()["link"]
-        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
+        new_link = (await rebook(platform, created["link"], events[1])).json()["link"]
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 async def test_job_retries_despite_errors_and_stop_requests_after_leaving_the_old_date(monkeypatch):
@@ -182,8 +182,9 @@ async def test_job_retries_despite_errors_and_stop_requests_after_leaving_the_ol
             return await submit(self, entry, command, about, name)
 
         monkeypatch.setattr(SystemCommands, "submit_named", fail_first)
-        new = (await rebook(platform, link, events[1])).json()["link"]
-        assert (failures, await status_and_amounts(platform, new)) == ([], ("confirmed", 2500, 2500))
+        new_link = (await rebook(platform, link, events[1])).json()["link"]
+        assert failures == []
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch):
@@ -197,10 +198,12 @@ async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch)
         platform.documents._documents = backup
         service = platform.service
         await recover_bookings(RestoreSession(service.base, service.features, Mock(), limits.NEWEST_RULES))
-        (job,) = await service.jobs.records.page("acme", 1)
+        (job,) = await service.jobs.records.page("acme", limit=1)
         assert (await service.jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        new = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
-        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
+        new_link = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"][
+            "link"
+        ]
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
@@ -208,14 +211,14 @@ async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
     async with running_platform() as platform:
         link, path, events = await create_paid_order(platform)
         backup = dict(platform.documents._documents)
-        new = (await rebook(platform, link, events[1])).json()["link"]
+        new_link = (await rebook(platform, link, events[1])).json()["link"]
         platform.documents._documents = backup
         jobs, params = platform.service.jobs, RebookingParams(path.rpartition("/")[2], holder=1, to=events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-rebooking"], params, event=events[0]
         )
         assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        assert await status_and_amounts(platform, new) == ("confirmed", 2500, 2500)
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
@@ -226,8 +229,10 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
             series_api_key("acme", "srs_1"), jobs.kinds["series-date"], params, event=events[0]
         )
         assert (await jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
-        new = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"]["link"]
-        assert (await status_and_amounts(platform, link), await status_and_amounts(platform, new)) == (
+        new_link = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"][
+            "link"
+        ]
+        assert (await status_and_amounts(platform, link), await status_and_amounts(platform, new_link)) == (
             ("cancelled", 0, 0),
             ("confirmed", 2500, 2500),
         )
@@ -236,7 +241,7 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
 async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
     """The ticket has already been recreated at the new occurrence."""
     async with running_platform(rules_version=10) as platform:
-        link, path, events = await create_paid_order(platform, 2)
+        link, path, events = await create_paid_order(platform, seats=2)
         move = LegacyRebookingJob._move_payments
 
         async def transfer_afterwards(*arguments):
@@ -244,9 +249,11 @@ async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_l
             assert (await platform.organizer.post(f"{path}/transfer", json=BOB | {"seat": 2})).is_success
 
         monkeypatch.setattr(LegacyRebookingJob, "_move_payments", transfer_afterwards)
-        new = (await rebook(platform, link, events[1])).json()["link"]
-        ticket = await platform.organizer.get(f"/v1/registrations/{received_id(path.rpartition('/')[2], 2)}")
-        assert await status_and_amounts(platform, new) == ("confirmed", 5000, 5000)
+        new_link = (await rebook(platform, link, events[1])).json()["link"]
+        ticket = await platform.organizer.get(
+            f"/v1/registrations/{received_id(path.rpartition('/')[2], ticket_number=2)}"
+        )
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 5000, 5000)
         assert ticket.json()["registration"]["status"] == "cancelled"
 
 
@@ -260,8 +267,8 @@ async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
         assert (await platform.organizer.put(f"{path}/refund-account", json=account)).is_success
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/refund-files", json={})).is_success
         assert "another one costs €25" in (await platform.public.get(f"/r/{link}/date")).text
-        new = (await rebook(platform, link, events[1])).json()["link"]
-        assert await status_and_amounts(platform, new) == ("held", 2500, 0)
+        new_link = (await rebook(platform, link, events[1])).json()["link"]
+        assert await status_and_amounts(platform, new_link) == ("held", 2500, 0)
 
 
 @both_rules
@@ -295,9 +302,9 @@ async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, w
             await platform.organizer.post(f"{path}/transfer", json=BOB | ({} if whole else {"seat": 1}))
         ).is_success
         ada_id = path.rpartition("/")[2]
-        bob_link = await link_of(platform, ada_id if whole else received_id(ada_id, 1))
-        new = (await rebook(platform, bob_link, events[1])).json()["link"]
-        assert (await platform.public.get(f"/v1/registrations/{new}/invoices")).json()["items"] == []
+        bob_link = await link_of(platform, ada_id if whole else received_id(ada_id, ticket_number=1))
+        new_link = (await rebook(platform, bob_link, events[1])).json()["link"]
+        assert (await platform.public.get(f"/v1/registrations/{new_link}/invoices")).json()["items"] == []
 
 
 @both_rules
@@ -325,8 +332,8 @@ async def test_resubmitted_form_does_not_reveal_the_next_holders_link():
     """The new registration has been transferred, so its link is another person's."""
     async with running_platform() as platform:
         link, _, events = await create_paid_order(platform)
-        new = (await rebook(platform, link, events[1])).json()["registration"]
-        assert (await platform.organizer.post(f"/v1/registrations/{new}/transfer", json=BOB)).is_success
+        new_id = (await rebook(platform, link, events[1])).json()["registration"]
+        assert (await platform.organizer.post(f"/v1/registrations/{new_id}/transfer", json=BOB)).is_success
         assert (
             (await submit_date_change(platform, link, events[1])).headers["location"].startswith(f"/r/{link}")
         )

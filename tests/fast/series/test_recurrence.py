@@ -72,22 +72,24 @@ def test_exception_date_is_recognized_in_every_notation(seed):
         starts = starts_of(Recurrence(first, rule))
         excluded = rng.choice(starts)
         for text in spellings(excluded):
-            written = [Recurrence(first, rule, without=(case,)) for case in (text, text.lower())]
+            recurrences = [Recurrence(first, rule, without=(case,)) for case in (text, text.lower())]
             if text.startswith("EXDATE"):
                 pasted = f"DTSTART;TZID={ZONE}:{first}\r\nRRULE:{rule};\r\n{text}\r\n"
-                written += [Recurrence(first, pasted), Recurrence(first, pasted.lower())]
-            for recurrence in written:
+                recurrences += [Recurrence(first, pasted), Recurrence(first, pasted.lower())]
+            for recurrence in recurrences:
                 assert starts_of(read_recurrence(recurrence, ZONE)) == [
-                    at for at in starts if at != excluded
+                    start for start in starts if start != excluded
                 ], recurrence
 
 
 def test_exception_excludes_only_the_matching_start_time():
     """When daylight saving time skips 02:30, the exception may be given as 03:30."""
-    other = Recurrence(FIRST_START, "FREQ=DAILY;COUNT=2", ("2031-03-19T10:00",), ("2031-03-19T15:00",))
-    assert len(starts_of(read_recurrence(other, ZONE))) == 3
-    night = Recurrence("2031-03-29T02:30", "FREQ=DAILY;COUNT=2", without=("2031-03-30T01:30Z",))
-    assert starts_of(read_recurrence(night, ZONE)) == ["2031-03-29T02:30"]
+    unmatched_exception = Recurrence(
+        FIRST_START, "FREQ=DAILY;COUNT=2", ("2031-03-19T10:00",), ("2031-03-19T15:00",)
+    )
+    assert len(starts_of(read_recurrence(unmatched_exception, ZONE))) == 3
+    across_dst_change = Recurrence("2031-03-29T02:30", "FREQ=DAILY;COUNT=2", without=("2031-03-30T01:30Z",))
+    assert starts_of(read_recurrence(across_dst_change, ZONE)) == ["2031-03-29T02:30"]
 
 
 @pytest.mark.parametrize(
@@ -108,15 +110,19 @@ def test_unsupported_or_impossible_rule_is_rejected(rule):
 
 
 def test_equal_descriptions_mean_equal_dates():
-    rng, rules = random.Random(1), {}
+    rng, rules_by_description = random.Random(1), {}
     for _ in range(1500):
         rule = random_rule(rng, FIRST_START)
         for language in LANGUAGES:
             text = describe_recurrence(Recurrence(FIRST_START, rule), language)
-            rules.setdefault((language, text), set()).add(rule)
-    shared = {frozenset(equivalent_rules) for equivalent_rules in rules.values() if len(equivalent_rules) > 1}
-    assert len(shared) > 20
-    for equivalent_rules in shared:
+            rules_by_description.setdefault((language, text), set()).add(rule)
+    rule_groups = {
+        frozenset(equivalent_rules)
+        for equivalent_rules in rules_by_description.values()
+        if len(equivalent_rules) > 1
+    }
+    assert len(rule_groups) > 20
+    for equivalent_rules in rule_groups:
         first = parse_rule(min(equivalent_rules), datetime.fromisoformat(FIRST_START), ZONE).dates[0]
         assert (
             len({tuple(islice(parse_rule(rule, first, ZONE).dates, 12)) for rule in equivalent_rules}) == 1
@@ -173,7 +179,7 @@ async def test_exceptions_apply_after_the_series_is_rescheduled():
     async with running_platform() as platform:
         series = await create_weekly_series(platform, without=["2031-04-01T17:00:00Z"])
         await change_later_dates(
-            platform, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00"
+            platform, series, index=1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00"
         )
         without = [*(await wait_for_series(platform, series))["without"], "2031-04-09", "2031-04-16T18:00"]
         patch = {"rule": "FREQ=WEEKLY;COUNT=7", "without": [*without, "2031-04-30T16:00Z"]}

@@ -71,12 +71,13 @@ async def test_cancelled_visit_returns_to_its_pass_after_a_restore():
         series, sale = await passes.create_pass_sale(platform)
         link, visits = await passes.buy_pass(platform, sale), platform.service.features.passes.visits
         backup = dict(platform.documents._documents)
-        ticket = (await passes.book(platform, link, (await dates(platform, series))[0]["event"])).json()[
+        visit_link = (await passes.book(platform, link, (await dates(platform, series))[0]["event"])).json()[
             "link"
         ]
         await restore(platform, backup)
-        (record,) = await visits.records.page("acme", 2)
+        (record,) = await visits.records.page("acme", limit=2)
         assert (await visits.advance(record)).value.stage == "booked"
-        assert (await passes.post_as_holder(platform, ticket, "cancel")).status_code == 200
+        assert (await passes.post_as_holder(platform, visit_link, "cancel")).status_code == 200
         await visits.advance(await visits.records.get("acme", record.id))
-        assert not (await platform.ledger.registration(record.value.card)).card.uses
+        visit_pass = (await platform.ledger.registration(record.value.card)).card
+        assert not visit_pass.uses

@@ -13,8 +13,7 @@ from itertools import pairwise
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.payments.shop import online_shop, send_payment_webhook
-from tests.support.payments.shop import start_online_payment as begun_payment
+from tests.support.payments.shop import online_shop, send_payment_webhook, start_online_payment
 from tests.support.payments.transfers import TERMS
 from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.changes import series_mails
@@ -51,7 +50,7 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
     async with running_platform() as platform:
         clock = SeriesClock(platform)
         evening = {"starts_at": "2031-03-04T19:00", "ends_at": "2031-03-04T21:00"}
-        places = {
+        ticketing = {
             "pools": [{"key": "wheels", "capacity": 2}],
             "categories": [{"key": "std", "title": "Evening"}],
         }
@@ -59,7 +58,7 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
             platform,
             "Pottery",
             "FREQ=WEEKLY;COUNT=8",
-            evening | places,
+            evening | ticketing,
             without=["2031-04-15"],
             changeable_until=24,
         )
@@ -75,11 +74,11 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
         cancelled = await platform.public.post(f"/v1/registrations/{links['Bo', course[2]]}/cancel", json={})
         assert cancelled.status_code == 200, cancelled.text
         await clock.advance_to("2031-03-04T18:00")
-        late = await submit_date_change(platform, links["Ada", course[0]], course[2])
-        assert late.status_code == 409, "rebooking closes 24 hours before the start"
+        too_late = await submit_date_change(platform, links["Ada", course[0]], course[2])
+        assert too_late.status_code == 409, "rebooking closes 24 hours before the start"
         await clock.advance_to("2031-03-09T12:00")
-        twice = await submit_date_change(platform, links["Ada", course[1]], course[2])
-        assert twice.status_code == 409, "Ada already has a ticket for the 18th"
+        duplicate = await submit_date_change(platform, links["Ada", course[1]], course[2])
+        assert duplicate.status_code == 409, "Ada already has a ticket for the 18th"
         new_room = {"venue": "The old mill"}
         await platform.organizer.patch(f"/v1/events/{course[3]}", json=new_room)
         moved = await platform.organizer.post(f"/v1/series/{series}/changes", json={"event": course[3]})
@@ -89,8 +88,8 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
         assert all(text.count("/r/r1") == 3 for *_, text in series_mails(platform)), (
             "each mail links to the three later evenings"
         )
-        last = {"starts_at": "2031-04-24T18:00", "ends_at": "2031-04-24T21:00"}
-        assert (await platform.organizer.patch(f"/v1/events/{course[6]}", json=last)).status_code == 200
+        new_times = {"starts_at": "2031-04-24T18:00", "ends_at": "2031-04-24T21:00"}
+        assert (await platform.organizer.patch(f"/v1/events/{course[6]}", json=new_times)).status_code == 200
         april = (await platform.public.get(f"/e/acme/{series}?month=2031-04")).text.replace("\u00a0", " ")
         assert "Thu 24 Apr, 18:00" in april
         await clock.advance_to("2031-04-26T12:00")
@@ -102,31 +101,32 @@ async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
     async with running_platform() as platform:
         clock = SeriesClock(platform)
         opening = {"starts_at": "2031-10-03T19:30", "ends_at": "2031-10-03T22:00"}
-        seats = {"pools": [{"key": "main", "capacity": 5}], **TERMS}
-        seats["categories"] = [{"key": "std", "title": "Seat", "price": {"amount_minor": 1800}}]
-        further = ["2031-10-04T19:30", "2031-10-05T15:00", "2031-10-31T19:30", "2031-11-01T19:30"]
-        series = await start_series(platform, "Hamlet", "", opening | seats, dates=further)
+        ticketing = {"pools": [{"key": "main", "capacity": 5}], **TERMS}
+        ticketing["categories"] = [{"key": "std", "title": "Seat", "price": {"amount_minor": 1800}}]
+        additional_dates = ["2031-10-04T19:30", "2031-10-05T15:00", "2031-10-31T19:30", "2031-11-01T19:30"]
+        series = await start_series(platform, "Hamlet", "", opening | ticketing, dates=additional_dates)
         await clock.advance_to("2031-09-01T10:00")
         evenings = [occurrence["event"] for occurrence in await dates(platform, series)]
         matinee = (await platform.organizer.get(f"/v1/events/{evenings[2]}")).json()
         assert (matinee["starts_at"], matinee["ends_at"]) == ("2031-10-05T15:00", "2031-10-05T17:30")
-        paid = {}
+        links, paths = {}, {}
         for name in ("Ada", "Bo"):
             created = (await platform.register(evenings[3], person(name, payment="transfer"))).json()
             path = f"/v1/registrations/{created['registration']['id']}"
             await platform.organizer.post(f"{path}/payments", json={"amount_minor": 1800})
-            paid[name] = created["link"], path
+            links[name] = created["link"]
+            paths[name] = path
         assert (await platform.organizer.post(f"/v1/events/{evenings[3]}/cancel")).status_code == 200
-        page = (await platform.public.get(f"/r/{paid['Ada'][0]}/date")).text
+        page = (await platform.public.get(f"/r/{links['Ada']}/date")).text
         assert re.findall(r'<option value="(evt_\w+)"', page) == [*evenings[:3], evenings[4]]
-        moved = await submit_date_change(platform, paid["Ada"][0], evenings[4])
+        moved = await submit_date_change(platform, links["Ada"], evenings[4])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         assert (await registration(platform, new_link))["payment"]["due_minor"] == 0
-        refund = await platform.organizer.post(f"{paid['Bo'][1]}/money-returns")
+        refund = await platform.organizer.post(f"{paths['Bo']}/money-returns")
         assert refund.status_code == 200, refund.text
-        assert (await registration(platform, paid["Bo"][0]))["payment"]["due_minor"] == -1800
-        assert (await registration(platform, paid["Ada"][0]))["payment"]["due_minor"] == 0
+        assert (await registration(platform, links["Bo"]))["payment"]["due_minor"] == -1800
+        assert (await registration(platform, links["Ada"]))["payment"]["due_minor"] == 0
         await clock.advance_to("2031-11-02T10:00")
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0
 
@@ -139,8 +139,8 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
         free = {"categories": [{"key": "std", "title": "Seat"}]}
         series = await start_series(platform, "Meetup", "FREQ=WEEKLY;BYDAY=WE", morning | free)
         assert len(await dates(platform, series)) == 17, "dates are generated four months ahead"
-        summer = [f"2031-08-{day:02}" for day in (6, 13, 20, 27)]
-        await platform.organizer.patch(f"/v1/series/{series}", json={"without": summer})
+        summer_break = [f"2031-08-{day:02}" for day in (6, 13, 20, 27)]
+        await platform.organizer.patch(f"/v1/series/{series}", json={"without": summer_break})
         for month in range(2, 12):
             await clock.advance_to(f"2031-{month:02}-01T12:00")
             await wait_for_series(platform, series)
@@ -152,10 +152,10 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
         days = [datetime.fromisoformat(occurrence["starts_at"]) for occurrence in occurrences]
         gaps = {(later - before).days for before, later in pairwise(days)}
         assert gaps == {7, 35}, "the summer is left out"
-        ending = next(
+        first_cancelled = next(
             occurrence["event"] for occurrence in occurrences if occurrence["starts_at"] > "2031-12-20"
         )
-        body = {"event": ending, "what": "cancel"}
+        body = {"event": first_cancelled, "what": "cancel"}
         assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
         await wait_for_series(platform, series)
         await clock.advance_to("2032-03-01T12:00")
@@ -174,11 +174,11 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
 async def test_course_payments_add_up_across_all_dates():
     """Ada pays at the door, Bo pays online, and Cy cancels in time."""
     payment = {"online": {}, "at_door": True}
-    price = [{"key": "std", "title": "Evening", "price": {"amount_minor": 3333}}]
+    ticket_types = [{"key": "std", "title": "Evening", "price": {"amount_minor": 3333}}]
     evening = {"starts_at": "2031-03-04T19:00", "ends_at": "2031-03-04T21:00", "returning": True}
     options = {
         "pools": [{"key": "wheels", "capacity": 3}],
-        "categories": price,
+        "categories": ticket_types,
         "refund_steps": [FULL_REFUND_STEP],
     }
     async with online_shop() as (platform, provider, _):
@@ -202,10 +202,10 @@ async def test_course_payments_add_up_across_all_dates():
             assert booked.status_code == 303, booked.text
             links[name] = booked.headers["location"].split("/")[2].partition("?")[0]
         assert "The course is full." in (await platform.public.get(f"/e/acme/{series}")).text
-        paid = await begun_payment(platform, links["Bo"])
-        assert paid["amount_minor"] == 8 * 3333
-        assert provider.pay(paid["id"])
-        await send_payment_webhook(platform, paid["id"])
+        online_payment = await start_online_payment(platform, links["Bo"])
+        assert online_payment["amount_minor"] == 8 * 3333
+        assert provider.pay(online_payment["id"])
+        await send_payment_webhook(platform, online_payment["id"])
         cancelled = await platform.public.post(
             f"/r/{links['Cy']}/dates/cancel", data={"key": new_idempotency_key()}
         )
@@ -217,8 +217,8 @@ async def test_course_payments_add_up_across_all_dates():
         (ada,) = [ticket for ticket in tickets if ticket.get("due_minor")]
         assert ada["dates_due_minor"] == 8 * 3333
         cash = {"registration": ada["registration"], "amount_minor": 8 * 3333, "all_dates": True}
-        taken = await door.post(f"/v1/events/{course[0]}/door-payments", json=cash | {"scan_id": "1"})
-        assert taken.json()["due_minor"] == 0, taken.text
+        door_payment = await door.post(f"/v1/events/{course[0]}/door-payments", json=cash | {"scan_id": "1"})
+        assert door_payment.json()["due_minor"] == 0, door_payment.text
         received = {}
         for number, event in enumerate(course):
             sums = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["payments"]

@@ -68,12 +68,12 @@ async def test_a_time_that_summer_time_skips_is_an_hour_later(starts, ends, expe
     """The generated date does not count as manually edited."""
     async with running_platform() as platform:
         event = await platform.open_event(starts_at=f"2031-03-29T{starts}", ends_at=f"2031-03-29T{ends}")
-        _, night, after = await dates(
+        _, dst_day, next_day = await dates(
             platform, await create_weekly_series(platform, event=event, rule="FREQ=DAILY;COUNT=3")
         )
-        created = (await platform.organizer.get(f"/v1/events/{night['event']}")).json()
+        created = (await platform.organizer.get(f"/v1/events/{dst_day['event']}")).json()
         assert (created["starts_at"][11:], created["ends_at"][11:]) == expected
-        assert (night["by_hand"], after["starts_at"]) == (False, f"2031-03-31T{starts}")
+        assert (dst_day["by_hand"], next_day["starts_at"]) == (False, f"2031-03-31T{starts}")
 
 
 def test_extra_dates_are_added_and_excluded_days_or_times_are_removed():
@@ -130,8 +130,8 @@ async def test_each_occurrence_copies_the_first_event_with_its_own_slug_and_capa
         series = await create_weekly_series(platform, without=["2031-04-08"])
         occurrences = await dates(platform, series)
         days = ("03-18", "03-25", "04-01", "04-15", "04-22")
-        assert [item["starts_at"] for item in occurrences] == [f"2031-{day}T19:00" for day in days]
-        assert {(item["status"], item["free"], item["by_hand"], item["extra"]) for item in occurrences} == {
+        assert [date["starts_at"] for date in occurrences] == [f"2031-{day}T19:00" for day in days]
+        assert {(date["status"], date["free"], date["by_hand"], date["extra"]) for date in occurrences} == {
             ("open", 3, False, False)
         }
         event = (await platform.organizer.get(f"/v1/events/{occurrences[2]['event']}")).json()
@@ -141,11 +141,11 @@ async def test_each_occurrence_copies_the_first_event_with_its_own_slug_and_capa
         first = (await platform.organizer.get(f"/v1/events/{occurrences[0]['event']}")).json()
         assert (first["slug"], first["series"]) == ("pottery", series)
         assert (await platform.register(occurrences[2]["event"], person("Ada"))).status_code == 201
-        assert [item["taken"] for item in await dates(platform, series)] == [0, 0, 1, 0, 0]
+        assert [date["taken"] for date in await dates(platform, series)] == [0, 0, 1, 0, 0]
         view = (await platform.organizer.get(f"/v1/series/{series}")).json()
         assert (view["coming"], view["next_at"], view["open"]) == (5, "2031-03-18T19:00", True)
         between = await dates(platform, series, **{"from": "2031-04-01", "to": "2031-04-15"})
-        assert [item["starts_at"] for item in between] == ["2031-04-01T19:00", "2031-04-15T19:00"]
+        assert [date["starts_at"] for date in between] == ["2031-04-01T19:00", "2031-04-15T19:00"]
 
 
 async def test_series_creation_is_idempotent_and_an_event_has_only_one_series():
@@ -179,8 +179,8 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
 
         async def send_then_fail_once(running, method, path, *args, **options):
             response = await original_send(running, method, path, *args, **options)
-            if (once := options.get("once", method)) not in failed_requests and method != "GET":
-                failed_requests.add(once)
+            if (request_key := options.get("once", method)) not in failed_requests and method != "GET":
+                failed_requests.add(request_key)
                 raise Problem("unavailable")
             return response
 
@@ -196,7 +196,7 @@ async def test_concurrent_generator_runs_extend_an_endless_series_once():
     async with running_platform() as platform:
         series = await create_weekly_series(platform, rule="FREQ=MONTHLY", event=await platform.open_event(
             slug="meetup", starts_at="2031-01-01T10:00", ends_at="2031-01-01T12:00"))  # fmt: skip
-        first = await dates(platform, series)
+        initial_dates = await dates(platform, series)
         wall_clock.move_to("2031-01-15T00:00")
         await asyncio.gather(
             platform.service.features.series.generator.work.run_round(),
@@ -205,9 +205,9 @@ async def test_concurrent_generator_runs_extend_an_endless_series_once():
         await wait_for_series(platform, series)
         await platform.service.features.series.generator.work.run_round()
         await wait_for_series(platform, series)
-        later = [item["starts_at"] for item in await dates(platform, series)]
-        assert [item["starts_at"] for item in first] == ["2031-01-01T10:00"]
-        assert later == [f"2031-0{month}-01T10:00" for month in (1, 2, 3, 4, 5)]
+        extended_starts = [date["starts_at"] for date in await dates(platform, series)]
+        assert [date["starts_at"] for date in initial_dates] == ["2031-01-01T10:00"]
+        assert extended_starts == [f"2031-0{month}-01T10:00" for month in (1, 2, 3, 4, 5)]
 
 
 async def test_excluded_date_is_deleted_unless_it_has_registrations():
@@ -221,24 +221,24 @@ async def test_excluded_date_is_deleted_unless_it_has_registrations():
         await wait_for_series(platform, series)
         remaining = await dates(platform, series)
         days = ["03-18", "03-25", "03-30", "04-08", "04-15", "04-22"]
-        assert [item["starts_at"][5:10] for item in remaining] == days
-        assert [item["starts_at"][5:10] for item in remaining if item["extra"]] == ["03-25"]
+        assert [date["starts_at"][5:10] for date in remaining] == days
+        assert [date["starts_at"][5:10] for date in remaining if date["extra"]] == ["03-25"]
         assert (await platform.organizer.get(f"/v1/events/{occurrences[2]['event']}")).status_code == 404
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})
         await wait_for_series(platform, series)
-        assert "2031-04-01T19:00" in [item["starts_at"] for item in await dates(platform, series)]
+        assert "2031-04-01T19:00" in [date["starts_at"] for date in await dates(platform, series)]
 
 
-@pytest.mark.parametrize("second", [0, 1, 30, 59, 60, 3600])
-def test_date_that_has_begun_is_not_reported_as_unscheduled(second):
-    at, rule = "2031-03-18T19:00", "FREQ=WEEKLY;COUNT=2"
+@pytest.mark.parametrize("seconds_since_start", [0, 1, 30, 59, 60, 3600])
+def test_date_that_has_begun_is_not_reported_as_unscheduled(seconds_since_start):
+    start, rule = "2031-03-18T19:00", "FREQ=WEEKLY;COUNT=2"
     series = Series(
         {"time_zone": "UTC"},
-        at,
-        Recurrence(at, rule),
-        [Occurrence(number=0, at=at, event="evt_1", made="made")],
+        start,
+        Recurrence(start, rule),
+        [Occurrence(number=0, at=start, event="evt_1", made="made")],
     )
-    now = datetime.fromisoformat(f"{at}Z") + timedelta(seconds=second)
+    now = datetime.fromisoformat(f"{start}Z") + timedelta(seconds=seconds_since_start)
     assert unscheduled_occurrences(series, round(now.timestamp() * 1000)) == []
 
 
@@ -307,8 +307,8 @@ async def test_series_export_has_the_attendees_and_questions_of_all_dates():
         patch = {"form": {"version": 2, "questions": [size]}}
         changed = await platform.organizer.patch(f"/v1/events/{occurrences[1]}", json=patch)
         assert changed.status_code == 200, changed.text
-        late = person("Bo") | {"answers": {"size": "XL"}}
-        booked = await platform.register(occurrences[1], late)
+        body_with_answer = person("Bo") | {"answers": {"size": "XL"}}
+        booked = await platform.register(occurrences[1], body_with_answer)
         assert booked.status_code == 201, booked.text
         assert (await platform.register(occurrences[0], person("Ada"))).status_code == 201
         response = await platform.organizer.get(
@@ -335,13 +335,13 @@ async def test_series_export_has_the_attendees_and_questions_of_all_dates():
 async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time():
     async with running_platform() as platform:
         event = await platform.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
-        words = {"en": {"subject": "Bring an apron", "text": "See you soon."}}
+        texts = {"en": {"subject": "Bring an apron", "text": "See you soon."}}
         for send in (
             {"when": "before_start", "hours": 48},
             {"when": "at", "time": "2031-03-17T09:00:00+01:00"},
         ):
             scheduled = await platform.organizer.post(
-                f"/v1/events/{event}/messages", json={"texts": words, "send": send}
+                f"/v1/events/{event}/messages", json={"texts": texts, "send": send}
             )
             assert scheduled.status_code == 201, scheduled.text
         created = await platform.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS})
@@ -353,9 +353,9 @@ async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time
         await eventually(all_generated)
         third = (await dates(platform, series))[2]
         listed = (await platform.organizer.get(f"/v1/events/{third['event']}/messages")).json()["items"]
-        sent = sorted((item["send"]["when"], item["send"].get("time")) for item in listed)
-        assert sent == [("at", "2031-03-31T09:00:00+02:00"), ("before_start", None)]
-        assert {item["texts"]["en"]["subject"] for item in listed} == {"Bring an apron"}
+        schedules = sorted((message["send"]["when"], message["send"].get("time")) for message in listed)
+        assert schedules == [("at", "2031-03-31T09:00:00+02:00"), ("before_start", None)]
+        assert {message["texts"]["en"]["subject"] for message in listed} == {"Bring an apron"}
 
 
 async def test_series_check_is_scheduled_for_the_low_attendance_warning():
@@ -395,4 +395,4 @@ def test_a_stored_date_in_the_year_9999_is_left_out():
     """Earlier releases accepted such a date, and the generator job then failed."""
     recurrence = Recurrence("2031-02-18T19:00", further=("9999-12-31T23:00",))
     after = datetime.fromisoformat("2031-01-01")
-    assert [start.year for start in expand_recurrence(recurrence, ZONE, after, 1)] == [2031]
+    assert [start.year for start in expand_recurrence(recurrence, ZONE, after, ahead_days=1)] == [2031]

@@ -11,8 +11,7 @@ import asyncio
 
 import pytest
 
-from tests.support.payments.shop import eventually, online_shop, send_payment_webhook
-from tests.support.payments.shop import start_online_payment as begun_payment
+from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
 from tests.support.platform import new_idempotency_key, notices_of, person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.changes import change_later_dates, series_mails
@@ -34,19 +33,19 @@ async def test_update_applies_to_later_and_future_dates_with_one_mail_per_person
             assert (await platform.register(occurrences[index]["event"], person(name))).status_code == 201
         begins, ends = "2031-04-01T18:00", "2031-04-01T20:30"
         preview = await change_later_dates(
-            platform, series, 2, starts_at=begins, ends_at=ends, venue="Quay 12"
+            platform, series, index=2, starts_at=begins, ends_at=ends, venue="Quay 12"
         )
         assert (sorted(preview["fields"]), preview["mails"]) == (["ends_at", "starts_at", "venue"], True)
-        assert [item["event"] for item in preview["dates"]] == [item["event"] for item in occurrences[3:]]
+        assert [date["event"] for date in preview["dates"]] == [date["event"] for date in occurrences[3:]]
         updated = await dates(platform, series)
-        assert [item["starts_at"][11:] for item in updated] == ["19:00", "19:00", *["18:00"] * 4]
-        assert not any(item["by_hand"] for item in updated)
+        assert [date["starts_at"][11:] for date in updated] == ["19:00", "19:00", *["18:00"] * 4]
+        assert not any(date["by_hand"] for date in updated)
         last = (await platform.organizer.get(f"/v1/events/{occurrences[5]['event']}")).json()
         assert (last["ends_at"], last["venue"]["values"]["en"]) == ("2031-04-22T20:30", "Quay 12")
         sent_mails = series_mails(platform)
         assert sorted(to for to, *_ in sent_mails) == ["ada@example.org", "bo@example.org"]
-        (ada,) = (text for to, _, text in sent_mails if to == "ada@example.org")
-        assert ada.count("/r/r1") == 1, "the first changed date has a separate mail"
+        (ada_text,) = (text for to, _, text in sent_mails if to == "ada@example.org")
+        assert ada_text.count("/r/r1") == 1, "the first changed date has a separate mail"
         await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-05-06T19:00"]})
         await wait_for_series(platform, series)
         assert (await dates(platform, series))[-1]["starts_at"] == "2031-05-06T18:00"
@@ -59,15 +58,15 @@ async def test_update_mail_offers_a_full_refund_unless_disabled():
         occurrences = [item["event"] for item in await dates(platform, series)]
         for index in (1, 2):
             assert (await platform.register(occurrences[index], person("Ada"))).status_code == 201
-        offers = (("Quay 12", {"full_refund_until": None}, 0), ("Quay 13", {}, 2))
-        for venue, options, offered in offers:
+        cases = (("Quay 12", {"full_refund_until": None}, 0), ("Quay 13", {}, 2))
+        for venue, options, expected_offers in cases:
             body = {"event": occurrences[1], "patch": {"venue": venue} | options}
             before = len(series_mails(platform))
             assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
             await wait_for_series(platform, series)
             ((_, subject, text),) = series_mails(platform)[before:]
             assert subject.startswith(f"New place: {venue} – ")
-            assert text.count("cancel for a full refund") == offered, venue
+            assert text.count("cancel for a full refund") == expected_offers, venue
 
 
 async def test_patching_a_date_and_later_ones_sends_one_mail_and_copies_only_the_patch():
@@ -94,7 +93,7 @@ async def test_patching_a_date_and_later_ones_sends_one_mail_and_copies_only_the
         assert last["seats_per_registration"] == 10
         link_counts = {to: text.count("/r/r1") for to, _, text in series_mails(platform)}
         assert link_counts == {"ada@example.org": 2, "bo@example.org": 1}
-        facts = [item.fact for item in await platform.ledger.facts(0, -1, 1_000)]
+        facts = [item.fact for item in await platform.ledger.facts(partition=0, after_seq=-1, limit=1_000)]
         assert [fan_out(item) for item in facts if item.event == occurrences[2] and fan_out(item)] == []
 
 
@@ -103,9 +102,9 @@ async def test_manually_edited_dates_are_updated_only_if_listed():
         series = await create_weekly_series(platform)
         occurrences = await dates(platform, series)
         for index in (3, 4):
-            other = {"venue": "The old mill"}
-            await platform.organizer.patch(f"/v1/events/{occurrences[index]['event']}", json=other)
-        preview = await change_later_dates(platform, series, 1, seats_per_registration=2)
+            new_venue = {"venue": "The old mill"}
+            await platform.organizer.patch(f"/v1/events/{occurrences[index]['event']}", json=new_venue)
+        preview = await change_later_dates(platform, series, index=1, seats_per_registration=2)
         by_hand = [item["event"] for item in preview["by_hand"]]
         assert (preview["fields"], preview["mails"]) == (["seats_per_registration"], False)
         assert by_hand == [occurrences[3]["event"], occurrences[4]["event"]]
@@ -165,14 +164,14 @@ async def test_cancelling_later_dates_refunds_online_payments_without_extra_mail
         series = await create_weekly_series(platform, event=event)
         events = [item["event"] for item in await dates(platform, series)][3:]
         created = (await book(platform, booking(events))).json()
-        payment = await begun_payment(platform, created["dates"][0]["link"])
+        payment = await start_online_payment(platform, created["dates"][0]["link"])
         assert provider.pay(payment["id"])
         await send_payment_webhook(platform, payment["id"])
 
-        async def confirmed():
+        async def confirmation_subjects():
             return [subject for _, subject, _ in series_mails(platform) if "3 dates" in subject]
 
-        await eventually(confirmed)
+        await eventually(confirmation_subjects)
         body = {"event": events[0], "what": "cancel", "refund": True}
         assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
         await wait_for_series(platform, series)
@@ -182,7 +181,7 @@ async def test_cancelling_later_dates_refunds_online_payments_without_extra_mail
             return not any(item["payment"]["paid_minor"] for item in registrations)
 
         await eventually(is_refunded)
-        facts = await platform.ledger.facts(0, 0, 1000)
+        facts = await platform.ledger.facts(partition=0, after_seq=0, limit=1000)
         assert NoticeKind.REFUNDED not in {notice.kind for item in facts for notice in addressees(item.fact)}
         text = " ".join(series_mails(platform)[-1][2].split())
         assert "What you paid will be refunded, unless your bank has already reversed it" in text
@@ -205,7 +204,9 @@ async def test_cancelling_later_dates_marks_cash_as_owed_without_extra_mails():
         await wait_for_series(platform, series)
         assert [(await registration(platform, item))["payment"]["due_minor"] for item in links] == [-2500] * 3
         assert NoticeKind.REFUND_OWED not in await notices_of(platform)
-        assert not any(fan_out(item.fact) for item in await platform.ledger.facts(0, 0, 1000))
+        assert not any(
+            fan_out(item.fact) for item in await platform.ledger.facts(partition=0, after_seq=0, limit=1000)
+        )
 
 
 async def test_rescheduled_date_records_its_previous_start():

@@ -20,8 +20,10 @@ async def test_content_type_is_ignored_when_an_optional_body_is_absent():
                     continue
                 event = await platform.open_event(holds={"ttl_s": 60})
                 link = (await platform.register(event, person())).json()["link"]
-                known = {"event": event, "link": link, "ref": link, "registration": link}
-                url = re.sub(r"\{(\w+)\}", lambda name, known=known: known.get(name[1], "x"), path)
+                path_values = {"event": event, "link": link, "ref": link, "registration": link}
+                url = re.sub(
+                    r"\{(\w+)\}", lambda name, path_values=path_values: path_values.get(name[1], "x"), path
+                )
                 headers = {
                     "content-type": "application/octet-stream",
                     "idempotency-key": new_idempotency_key(),

@@ -100,29 +100,33 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, dat
         st.sampled_from(
             [
                 ("POST", "/v1/events", EVENT),
-                *((m, p, EVENT) for m, p in fuzz_target.paths if m == "PATCH" and "/events/" in p),
                 *(
-                    (m, p, person("Ada", 2))
-                    for m, p in fuzz_target.paths
-                    if p.endswith("/registrations") and m == "POST"
+                    (route_method, route_path, EVENT)
+                    for route_method, route_path in fuzz_target.paths
+                    if route_method == "PATCH" and "/events/" in route_path
                 ),
                 *(
-                    (m, p, {"contact": {}, "seat": 1})
-                    for m, p in fuzz_target.paths
-                    if p.endswith("/transfer")
+                    (route_method, route_path, person("Ada", 2))
+                    for route_method, route_path in fuzz_target.paths
+                    if route_path.endswith("/registrations") and route_method == "POST"
                 ),
                 *(
-                    (m, p, {"answers": {}, "seats": []})
-                    for m, p in fuzz_target.paths
-                    if m == "PATCH" and "/reg" in p
+                    (route_method, route_path, {"contact": {}, "seat": 1})
+                    for route_method, route_path in fuzz_target.paths
+                    if route_path.endswith("/transfer")
+                ),
+                *(
+                    (route_method, route_path, {"answers": {}, "seats": []})
+                    for route_method, route_path in fuzz_target.paths
+                    if route_method == "PATCH" and "/reg" in route_path
                 ),
             ]
         )
     )
     changed = json.loads(json.dumps(body))
-    container, steps = changed, data.draw(st.integers(0, 3))
+    container, depth = changed, data.draw(st.integers(0, 3))
     key = data.draw(st.sampled_from(sorted(container)))
-    for _ in range(steps):
+    for _ in range(depth):
         inner = container[key]
         if isinstance(inner, dict) and inner:
             container, key = inner, data.draw(st.sampled_from(sorted(inner)))
@@ -141,12 +145,12 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, dat
 @given(path=st.text(max_size=40), query=st.text(max_size=40), data=st.data())
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=200)
 def test_arbitrary_path_and_query_cause_no_server_error(fuzz_target, path, query, data):
-    head = data.draw(
+    prefix = data.draw(
         st.sampled_from(["/", "/v1/events/", "/v1/registrations/", "/v1/decisions/", "/e/", "/r/", "/d/"])
     )
     scope = {
         "type": "http", "method": data.draw(st.sampled_from(["GET", "POST", "PATCH", "HEAD", "X"])),
-        "path": head + path, "query_string": query.encode(), "headers": [], "root_path": "",
+        "path": prefix + path, "query_string": query.encode(), "headers": [], "root_path": "",
         "client": None,
     }  # fmt: skip
     sent: list[Any] = []

@@ -51,8 +51,8 @@ async def test_description_lists_exactly_the_documented_routes():
 async def test_every_schema_reference_resolves_and_every_schema_is_used():
     async with running_platform(deciding=False) as platform:
         text = (await platform.public.get("/openapi.json")).text
-        named = set(re.findall(r'"#/components/schemas/(\w+)"', text))
-        assert named == set(msgspec.json.decode(text)["components"]["schemas"])
+        referenced = set(re.findall(r'"#/components/schemas/(\w+)"', text))
+        assert referenced == set(msgspec.json.decode(text)["components"]["schemas"])
 
 
 async def test_every_operation_has_a_unique_id_a_summary_and_consistent_responses():
@@ -108,7 +108,11 @@ async def test_request_examples_match_their_types():
 
 
 def test_every_success_has_a_valid_example():
-    """Binary responses are exempt. `field_examples.toml` must not mention removed fields."""
+    """Binary responses are exempt. `field_examples.toml` must not mention removed fields.
+
+    That file has a table per schema, and the table `every` for all schemas. The keys `null` and `left_out`
+    list the fields that are null or omitted in an example.
+    """
     description = Platform(console=ConsolePorts(MemoryMembers())).service.description
     components = description["components"]
     used_examples, errors = set(), []
@@ -119,13 +123,13 @@ def test_every_success_has_a_valid_example():
                     where, schema = f"{operation['operationId']} {status} {media_type}", entry["schema"]
                     if not media_type.startswith(("application/json", "application/x-ndjson", "text/")):
                         continue
-                    shared = [
+                    example_names = [
                         value["$ref"].rpartition("/")[2] for value in entry.get("examples", {}).values()
                     ]
-                    examples = [components["examples"][name]["value"] for name in shared] or [
+                    examples = [components["examples"][name]["value"] for name in example_names] or [
                         entry["example"]
                     ]
-                    used_examples |= set(shared)
+                    used_examples |= set(example_names)
                     if "contentSchema" in schema:
                         schema = schema["contentSchema"]
                         examples = [json.loads(text.strip().removeprefix("data: ")) for text in examples]
@@ -135,8 +139,10 @@ def test_every_success_has_a_valid_example():
                     for example in examples:
                         errors += [f"{where}: {error.message}" for error in validator.iter_errors(example)]
     assert errors == []
-    unknown = re.findall(f'"{MISSING_EXAMPLE_PREFIX} ([^"]+)"', json.dumps(components["examples"]))
-    assert sorted(set(unknown)) == [], "add them to field_examples.toml"
+    fields_without_example = re.findall(
+        f'"{MISSING_EXAMPLE_PREFIX} ([^"]+)"', json.dumps(components["examples"])
+    )
+    assert sorted(set(fields_without_example)) == [], "add them to field_examples.toml"
     assert used_examples == set(components["examples"])
     field_examples = tomllib.loads((files("veltrix.server") / "field_examples.toml").read_text("utf-8"))
     schemas = components["schemas"]
@@ -220,15 +226,15 @@ def test_names_from_the_first_release_still_exist():
 
 def test_event_patch_schema_has_all_fields_as_optional():
     schemas = Platform().service.description["components"]["schemas"]
-    patch, whole = schemas["EventPatch"], schemas["EventIn"]
-    assert set(patch["properties"]) == set(whole["properties"])
+    patch, full_schema = schemas["EventPatch"], schemas["EventIn"]
+    assert set(patch["properties"]) == set(full_schema["properties"])
     assert patch["required"] == []
     removable = {
         name
         for name, field_schema in patch["properties"].items()
         if {"type": "null"} in field_schema.get("anyOf", ())
     }
-    assert removable == set(whole["properties"]) - set(whole["required"])
+    assert removable == set(full_schema["properties"]) - set(full_schema["required"])
     assert schemas["TextPatch"]["required"] == schemas["WaitlistPatch"]["required"] == []
 
 
@@ -236,7 +242,7 @@ def test_timestamps_have_a_format_and_statuses_are_enums():
     schemas = Platform().service.description["components"]["schemas"]
     for name, schema in schemas.items():
         for field, field_schema in schema.get("properties", {}).items():
-            texts = [
+            string_variants = [
                 variant
                 for variant in field_schema.get("anyOf", [field_schema])
                 if variant.get("type") == "string"
@@ -264,8 +270,8 @@ def test_timestamps_have_a_format_and_statuses_are_enums():
             )
             is_local = has_local_times and field in ("starts_at", "ends_at", "next_at", "planned_at")
             if field.endswith("_at") and not is_local:
-                assert [variant["format"] for variant in texts] == ["date-time"], (name, field)
-            assert not (is_local and "format" in texts[0])
+                assert [variant["format"] for variant in string_variants] == ["date-time"], (name, field)
+            assert not (is_local and "format" in string_variants[0])
     for name, field in FIELD_ENUMS:
         if name in schemas:
             assert schemas[name]["properties"][field]["enum"], (name, field)

@@ -47,15 +47,15 @@ def reset_ledger_spy(platform: Any) -> SwitchableLedger:
 
 async def test_only_cached_events_accept_registrations_while_the_ledger_is_down():
     async with running_platform(wrap_ledger=SwitchableLedger) as platform:
-        event, other = await platform.open_event(), await platform.open_event()
+        event, uncached_event = await platform.open_event(), await platform.open_event()
         assert (await platform.register(event)).status_code == 201
         ledger = reset_ledger_spy(platform)
         ledger.is_down = True
         base = platform.service.base
-        base.event_cache._entries.pop(other, None)
-        base.event_cache.mark_stale(0)
+        base.event_cache._entries.pop(uncached_event, None)
+        base.event_cache.mark_stale(partition=0)
         assert (await platform.register(event, person("Eve"))).status_code == 201
-        refused = await platform.register(other, person("Eve"))
+        refused = await platform.register(uncached_event, person("Eve"))
         assert refused.status_code == 503
         assert int(refused.headers["retry-after"]) >= 1
 
@@ -66,7 +66,7 @@ async def test_stale_event_is_refreshed_once_in_the_background():
         assert (await platform.register(event)).status_code == 201
         ledger = reset_ledger_spy(platform)
         event_cache = platform.service.base.event_cache
-        event_cache.mark_stale(0)
+        event_cache.mark_stale(partition=0)
         responses = await asyncio.gather(*(platform.register(event, person(f"P{n}")) for n in range(20)))
         assert {response.status_code for response in responses} <= {201, 202, 409}
         await asyncio.gather(*event_cache._refreshing)
@@ -81,13 +81,13 @@ async def test_republished_facts_keep_the_cache_fresh_but_a_gap_invalidates_it()
     """
     async with running_platform() as platform:
         event = await platform.open_event()
-        facts = await platform.ledger.facts(0, 0, 100)
-        platform.service._facts._apply(Published(0, facts, 2))
-        platform.service._facts._apply(Published(0, facts[-1:], 2))
+        facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
+        platform.service._facts._apply(Published(partition=0, facts=facts, next_offset=2))
+        platform.service._facts._apply(Published(partition=0, facts=facts[-1:], next_offset=2))
         assert not platform.service.base.event_cache.get_cached(event).stale
-        later = [fact for fact in facts if fact.seq == facts[-1].seq]
-        later[0].seq += 5
-        platform.service._facts._apply(Published(0, later, 3))
+        facts_after_gap = [fact for fact in facts if fact.seq == facts[-1].seq]
+        facts_after_gap[0].seq += 5
+        platform.service._facts._apply(Published(partition=0, facts=facts_after_gap, next_offset=3))
         assert platform.service.base.event_cache._entries[event].stale
 
 
@@ -145,9 +145,9 @@ async def test_valid_link_to_a_missing_registration_returns_503():
         created = (await platform.register(await platform.open_event())).json()
         registration = created["registration"]["id"]
         lost = registration[:-1] + ("0" if registration[-1] != "0" else "1")
-        response = await platform.public.get(f"/v1/registrations/{platform.signer.link(lost, 1)}")
+        response = await platform.public.get(f"/v1/registrations/{platform.signer.link(lost, holder=1)}")
         assert (response.status_code, response.headers["retry-after"]) == (503, "1")
-        forged = platform.signer.link(lost, 1)[:-4] + "aaaa"
+        forged = platform.signer.link(lost, holder=1)[:-4] + "aaaa"
         assert (await platform.public.get(f"/v1/registrations/{forged}")).status_code == 404
 
 

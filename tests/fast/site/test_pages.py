@@ -139,8 +139,8 @@ async def test_outdated_form_is_redisplayed_in_the_current_version():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
         photos = {"key": "photos", "label": "Photos?", "kind": "boolean"}
-        later = {"version": 2, "min_version": 1, "questions": [*FORM["questions"], photos]}
-        await platform.organizer.patch(f"/v1/events/{event}", json={"form": later})
+        new_form = {"version": 2, "min_version": 1, "questions": [*FORM["questions"], photos]}
+        await platform.organizer.patch(f"/v1/events/{event}", json={"form": new_form})
         form_data = FORM_DATA | {"key": new_idempotency_key()}
         page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 422
@@ -202,9 +202,9 @@ async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
         page = await platform.public.get(submitted.headers["location"])
         assert "You’re going" in page.text
         assert page.text.count('class="qr"') == 2
-        seat = created["registration"]["seats"][0]["number"]
+        ticket_number = created["registration"]["seats"][0]["number"]
         submitted = await platform.public.post(
-            f"{path}/cancel", data={"key": new_idempotency_key(), "seat": str(seat)}
+            f"{path}/cancel", data={"key": new_idempotency_key(), "seat": str(ticket_number)}
         )
         page = await platform.public.get(submitted.headers["location"])
         assert "Ticket 1 was cancelled." in page.text
@@ -242,9 +242,9 @@ async def test_names_and_answers_are_corrected_on_a_page():
         submitted = await platform.public.post(f"{path}/change", data=form_data | {"name": "Ada King"})
         assert "Changes saved." in (await platform.public.get(submitted.headers["location"])).text
         view = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()
-        seats = view["registration"]["seats"]
+        tickets = view["registration"]["seats"]
         assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"how": "a", "news": True})
-        assert [(seat["attendee"], seat["answers"]) for seat in seats] == [
+        assert [(ticket["attendee"], ticket["answers"]) for ticket in tickets] == [
             (None, {"diet": "nuts"}), (ATTENDEE, {}),
         ]  # fmt: skip
         await platform.public.post(f"{path}/cancel", data={"key": new_idempotency_key()})
@@ -259,31 +259,35 @@ async def test_stale_change_form_does_not_overwrite_concurrent_changes():
     photos = {"key": "photos", "label": "Photos?", "kind": "permission", "scope": "seat"}
     form = {"version": 1, "questions": [*FORM["questions"], photos]}
     async with running_platform() as platform:
-        seats = [
+        tickets = [
             {"category": "std", "attendee": {"name": name}, "answers": {"diet": diet, "photos": True}}
             for name, diet in (("Ada", "fish"), ("Bob", "nuts"), ("Cleo", "milk"))
         ]
-        body = person("Ada", 3, answers={"how": "a", "news": True}) | {"seats": seats}
+        body = person("Ada", 3, answers={"how": "a", "news": True}) | {"seats": tickets}
         created = (await platform.register(await platform.open_event(form=form), body)).json()
-        path, ref = f"/r/{created['link']}", created["registration"]["id"]
-        first, _, third = (seat["number"] for seat in created["registration"]["seats"])
-        old = Outline((await platform.public.get(f"{path}/change")).text).hidden
+        path, registration_id = f"/r/{created['link']}", created["registration"]["id"]
+        first, _, third = (ticket["number"] for ticket in created["registration"]["seats"])
+        stale_fields = Outline((await platform.public.get(f"{path}/change")).text).hidden
         assert (
-            await platform.organizer.post(f"/v1/registrations/{ref}/cancel", json={"seat": first})
+            await platform.organizer.post(f"/v1/registrations/{registration_id}/cancel", json={"seat": first})
         ).is_success
         corrected = {"seats": [{"number": third, "answers": {"diet": "no milk"}}]}
-        assert (await platform.organizer.patch(f"/v1/registrations/{ref}", json=corrected)).is_success
+        assert (
+            await platform.organizer.patch(f"/v1/registrations/{registration_id}", json=corrected)
+        ).is_success
         revocation = {"key": new_idempotency_key(), "question": "photos", "seat": str(third), "allow": ""}
         assert (await platform.public.post(f"{path}/permissions", data=revocation)).status_code == 303
         answer_fields = {"s0.q.diet": "fish", "s1.q.diet": "no nuts", "s2.q.diet": "milk", "q.how": "a"}
-        allowed = {f"s{seat}.q.photos": "true" for seat in range(3)}
+        allowed = {f"s{index}.q.photos": "true" for index in range(3)}
         names = {"name": "Ada", "s0.attendee": "Ada", "s1.attendee": "Bob", "s2.attendee": "Cleo"}
-        submitted = await platform.public.post(f"{path}/change", data=old | names | answer_fields | allowed)
+        submitted = await platform.public.post(
+            f"{path}/change", data=stale_fields | names | answer_fields | allowed
+        )
         assert submitted.status_code == 303
         view = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()
         assert view["answers"] == {"how": "a", "news": False}
         remaining = view["registration"]["seats"][1:]
-        assert [(seat["attendee"]["name"], seat["answers"]) for seat in remaining] == [
+        assert [(ticket["attendee"]["name"], ticket["answers"]) for ticket in remaining] == [
             ("Bob", {"diet": "no nuts", "photos": True}), ("Cleo", {"diet": "no milk", "photos": False}),
         ]  # fmt: skip
 
@@ -300,11 +304,11 @@ async def test_registration_page_has_a_hidden_bounce_notice(language, words):
         assert re.search(rf'id="mail-returned"[^>]* hidden[^>]*>\s*<p>[^<]*{words}', page)
 
 
-@pytest.mark.parametrize("status", ["close", "cancel"])
-async def test_closed_or_cancelled_event_shows_a_notice_and_no_form(status):
+@pytest.mark.parametrize("action", ["close", "cancel"])
+async def test_closed_or_cancelled_event_shows_a_notice_and_no_form(action):
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.organizer.post(f"/v1/events/{event}/{status}")
+        await platform.organizer.post(f"/v1/events/{event}/{action}")
         page = await platform.public.get(f"/e/{event}")
         assert page.status_code == 200
         assert Outline(page.text).fields == []

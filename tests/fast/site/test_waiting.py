@@ -70,15 +70,15 @@ async def webhook_count(platform):
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-@pytest.mark.parametrize("starts_later", [False, True])
-async def test_a_new_visitor_orders_during_a_failover(database, fault, starts_later):
+@pytest.mark.parametrize("restarts_service", [False, True])
+async def test_a_new_visitor_orders_during_a_failover(database, fault, restarts_service):
     """The process has never served the event. The ticket appears within 5 s after the recovery."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/branding", json={"name": "Acme Hall"})).is_success
         await asyncio.sleep(2)
         event = await platform.open_event(slug="gala")
-        if starts_later:
+        if restarts_service:
             await platform.service.stop()
             platform.service = RegistrationService(platform.externals, platform.service.settings)
             await platform.service.start()
@@ -170,9 +170,9 @@ async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database
 async def test_forms_take_effect_once_while_the_log_elects_a_leader(error):
     """With an unknown outcome, every attempt reaches the log, and is decided only after the election."""
     async with running_console() as (platform, _, sign_in):
-        event, other, owner = await platform.open_event(), await platform.open_event(), await sign_in()
-        link = (await platform.register(other)).json()["link"]
-        await owner.open(f"/console/events/{other}/add")
+        event, other_event, owner = await platform.open_event(), await platform.open_event(), await sign_in()
+        link = (await platform.register(other_event)).json()["link"]
+        await owner.open(f"/console/events/{other_event}/add")
         order = await blank_form(platform, event) | ADA
         await platform.stop_processing()
         platform.log.fault, platform.log.keeps = error, isinstance(error, OutcomeUnknown)
@@ -190,7 +190,10 @@ async def test_forms_take_effect_once_while_the_log_elects_a_leader(error):
         assert [page.status_code for page in await asyncio.wait_for(forms, 5)] == [303] * 3
         await asyncio.sleep(2)
         assert [row["contact"]["name"] for row in await registrations(platform, event)] == ["Ada"]
-        assert [row["status"] for row in await registrations(platform, other)] == ["cancelled", "confirmed"]
+        assert [row["status"] for row in await registrations(platform, other_event)] == [
+            "cancelled",
+            "confirmed",
+        ]
 
 
 @pytest.mark.parametrize("fault", FAULTS)

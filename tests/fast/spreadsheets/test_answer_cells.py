@@ -224,16 +224,17 @@ async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
 
 
 @pytest.mark.parametrize(
-    ("heading", "last"), [("Name, Vorname", "Ada King"), ("Nachname und Vorname", "Ada King"), ("Name", "")]
+    ("heading", "second_name_cell"),
+    [("Name, Vorname", "Ada King"), ("Nachname und Vorname", "Ada King"), ("Name", "")],
 )
-async def test_total_row_does_not_prevent_reordering_names(heading, last):
+async def test_total_row_does_not_prevent_reordering_names(heading, second_name_cell):
     """The heading may give the name order. Otherwise only rows with an e-mail address are considered."""
     async with running_platform() as platform:
         event = await platform.open_event(**AMPLE_CAPACITY)
         table = [
             [heading, "E-Mail", "Ticket"],
             ["Müller, Hans", "h@example.org", "std"],
-            [last or "King, Ada", "a@example.org", "std"],
+            [second_name_cell or "King, Ada", "a@example.org", "std"],
             ["Total", "", "2"],
         ]
         await send(platform, event, delimited(table).encode())

@@ -26,25 +26,25 @@ async def test_bounced_entry_is_a_task_until_it_is_corrected_or_the_draw_has_clo
     async def refuse(_mail):
         return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
 
-    async with running_organization() as shop:
-        draw = await open_draw(shop.platform, beacon=False)
-        host = InvitingOrganizer(shop.platform, draw.event)
-        original_send, host.mailbox.send = host.mailbox.send, refuse
-        await host.notification.start()
+    async with running_organization() as organization:
+        draw = await open_draw(organization.platform, beacon=False)
+        organizer = InvitingOrganizer(organization.platform, draw.event)
+        original_send, organizer.mailbox.send = organizer.mailbox.send, refuse
+        await organizer.notification.start()
         try:
             ada, _ = [(await draw.request(name))["registration"]["id"] for name in ("Aad", "Bo")]
             await asyncio.sleep(60)
             await advance_to_task_review()
-            host.mailbox.send = original_send
-            assert [task["count"] for task in await tasks_of_kind(shop, "returned_mails")] == [2]
-            assert ada in await shop.owner.open(f"/console/events/{draw.event}/people?mail=returned")
-            await shop.owner.open(f"/console/events/{draw.event}/people/{ada}?open=address")
-            await shop.owner.send({"action": "address", "address": "ada@example.org"})
+            organizer.mailbox.send = original_send
+            assert [task["count"] for task in await tasks_of_kind(organization, "returned_mails")] == [2]
+            assert ada in await organization.owner.open(f"/console/events/{draw.event}/people?mail=returned")
+            await organization.owner.open(f"/console/events/{draw.event}/people/{ada}?open=address")
+            await organization.owner.send({"action": "address", "address": "ada@example.org"})
             await asyncio.sleep(60)
         finally:
-            await host.notification.stop()
-        (mail,) = [mail for mail in host.mailbox.sent.values() if mail.recipient == "ada@example.org"]
+            await organizer.notification.stop()
+        (mail,) = [mail for mail in organizer.mailbox.sent.values() if mail.recipient == "ada@example.org"]
         assert "?code=" in parse_mail(mail.content).text
-        assert [task["count"] for task in await tasks_of_kind(shop, "returned_mails")] == [1]
+        assert [task["count"] for task in await tasks_of_kind(organization, "returned_mails")] == [1]
         await advance_to_task_review()
-        assert await tasks_of_kind(shop, "returned_mails") == []
+        assert await tasks_of_kind(organization, "returned_mails") == []

@@ -3,7 +3,7 @@ resolved.
 
 For each kind, `causes` has an async generator of the same name. Its first step creates the situation that
 needs attention, and its second step resolves it. A periodic review finds the tasks and sends a chat webhook
-and a mail. `shop` is a test organization that runs in simulated time.
+and a mail. The test organization runs in simulated time.
 """
 
 from __future__ import annotations
@@ -35,29 +35,29 @@ NOT_MAILED = {"mail_not_set_up", "mail_failing", "mail_deferred"}
 @in_simulated_time
 async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
     """Two processes review the tasks, and one of them dies between the webhook and the mail."""
-    async with running_organization() as shop:
-        crashes = crash_once(shop.platform.notification_settings, "add_actions", after=True)
-        assert not await tasks_of_kind(shop, kind)
-        cause = getattr(causes, kind)(shop)
+    async with running_organization() as organization:
+        crashes = crash_once(organization.platform.notification_settings, "add_actions", after=True)
+        assert not await tasks_of_kind(organization, kind)
+        cause = getattr(causes, kind)(organization)
         await anext(cause)
-        await shop.settle()
+        await organization.settle()
         for _ in range(3):
             await advance_to_task_review()
-        webhooks, texts = await webhook_tasks(shop), [text for _, text in await mails(shop)]
+        webhooks, texts = await webhook_tasks(organization), [text for _, text in await mails(organization)]
 
-        (task,) = await tasks_of_kind(shop, kind)
+        (task,) = await tasks_of_kind(organization, kind)
         assert [sent.kind for sent in webhooks].count(kind) == len(crashes) == (kind not in NEVER_NOTIFIED)
         sentence = next((sent.text for sent in webhooks if sent.kind == kind), task["text"])
         assert sum(" ".join(sentence.split()) in text for text in texts) == (
             kind not in NEVER_NOTIFIED | NOT_MAILED
         )
         assert task["text"] in unescape(
-            await shop.owner.open(f"/console/events/{task['event'] or shop.event}")
+            await organization.owner.open(f"/console/events/{task['event'] or organization.event}")
         )
-        assert (task["text"] in unescape(await shop.owner.open("/console"))) or kind in NOT_MAILED
-        await shop.owner.open(httpx.URL(task["url"]).raw_path.decode())
-        assert shop.owner.page.status_code == 200
+        assert (task["text"] in unescape(await organization.owner.open("/console"))) or kind in NOT_MAILED
+        await organization.owner.open(httpx.URL(task["url"]).raw_path.decode())
+        assert organization.owner.page.status_code == 200
 
         await anext(cause, None)
-        await shop.settle()
-        assert await tasks_of_kind(shop, kind) == []
+        await organization.settle()
+        assert await tasks_of_kind(organization, kind) == []

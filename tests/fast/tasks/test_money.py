@@ -49,12 +49,12 @@ async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
         assert [subject.partition(" · by ")[2][:2] for subject in subjects] == ["14", "14", "14", "19"]
 
 
-@pytest.mark.parametrize(("ending", "deadlines"), [("win_dispute", []), ("lose_dispute", [None])])
+@pytest.mark.parametrize(("outcome_method", "deadlines"), [("win_dispute", []), ("lose_dispute", [None])])
 @in_simulated_time
-async def test_a_decided_dispute_needs_no_response(ending, deadlines):
+async def test_a_decided_dispute_needs_no_response(outcome_method, deadlines):
     """Only a lost dispute leaves a task."""
     async with running_organization() as shop:
-        getattr(shop.double, ending)((await _dispute(shop, "Ada")).page)
+        getattr(shop.double, outcome_method)((await _dispute(shop, "Ada")).page)
         await shop.settle()
         assert await tasks_of_kind(shop, "disputes") == []
         assert [task["deadline"] for task in await tasks_of_kind(shop, "lost_disputes")] == deadlines
@@ -112,11 +112,11 @@ async def test_a_refused_checkout_is_a_task_although_closing_it_is_delayed(monke
     """
     close, results = Purchases.record_closed, [False]
 
-    async def delayed(self, record):
+    async def report_first_call_as_failed(self, record):
         is_closed = await close(self, record)
         return results.pop() if results else is_closed
 
-    monkeypatch.setattr(Purchases, "record_closed", delayed)
+    monkeypatch.setattr(Purchases, "record_closed", report_first_call_as_failed)
     async with running_organization() as shop:
         await anext(causes.not_opened(shop))
         for _ in range(2):

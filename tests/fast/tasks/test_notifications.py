@@ -46,9 +46,9 @@ async def test_first_application_is_mailed_immediately_and_later_ones_in_a_batch
         assert await subjects(shop) == ["1 application to answer"]
         for number in range(20):
             await register(shop, shop.event, f"G{number}")
-            await advance_to_task_review(1)
+            await advance_to_task_review(minutes=1)
         for _ in range(2):
-            await advance_to_task_review(60)
+            await advance_to_task_review(minutes=60)
         assert await subjects(shop) == ["1 application to answer", "21 applications to answer"]
 
 
@@ -82,11 +82,11 @@ async def test_task_gets_one_reminder_before_its_deadline():
             assert await subjects(shop) == ["1 application to answer"] * mail_count
 
 
-@pytest.mark.parametrize("after", [False, True])
+@pytest.mark.parametrize("crashes_after_queueing", [False, True])
 @in_simulated_time
-async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(after):
+async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(crashes_after_queueing):
     async with running_organization(needs_approval=True) as shop:
-        crashes = crash_once(shop.platform.notification_settings, "add_action", after=after)
+        crashes = crash_once(shop.platform.notification_settings, "add_action", after=crashes_after_queueing)
         await register(shop, shop.event)
         for _ in range(3):
             await advance_to_task_review()

@@ -46,13 +46,15 @@ async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
 @in_simulated_time
 async def test_an_invited_person_is_found_before_answering():
     """Once the person has registered, only the order is found."""
-    async with running_organization() as shop:
-        host = InvitingOrganizer(shop.platform, await shop.platform.open_event(categories=[FREE]))
-        await host.start_inviting(f"{GRACE}, {ADA}")
+    async with running_organization() as organization:
+        organizer = InvitingOrganizer(
+            organization.platform, await organization.platform.open_event(categories=[FREE])
+        )
+        await organizer.start_inviting(f"{GRACE}, {ADA}")
         await advance_to_task_review()
-        page = await shop.owner.open("/console?q=lovelace")
-        assert f"/console/events/{host.event}/invitations?q=lovelace" in page
+        page = await organization.owner.open("/console?q=lovelace")
+        assert f"/console/events/{organizer.event}/invitations?q=lovelace" in page
         assert "No answer" in page and GRACE not in page
-        await shop.platform.register(host.event, person("Ada"))
-        (match,) = (await shop.get("/v1/search?q=ada"))["events"]
+        await organization.platform.register(organizer.event, person("Ada"))
+        (match,) = (await organization.get("/v1/search?q=ada"))["events"]
         assert (len(match["orders"]), match["invitations"]) == (1, [])

@@ -54,36 +54,92 @@ COURSE_CARD = EVENT_CARD._replace(
     date_count=2, months=[("May", [ListedDate("4", URL), ListedDate("11", "")])]
 )
 CONFIRMED = booking.BookingConfirmedMail(
-    "en", TITLE, COURSE_CARD, DAY, AMOUNT, "due", AMOUNT, True, TRANSFER, URL
+    "en",
+    title=TITLE,
+    card=COURSE_CARD,
+    first_day=DAY,
+    amount=AMOUNT,
+    amount_label="due",
+    paid=AMOUNT,
+    practice=True,
+    bank_transfer=TRANSFER,
+    url=URL,
 )
 REFUND = booking.RefundSummary(AMOUNT, AMOUNT, "The rest is refunded.")
-PAYMENT = booking.BookingPaymentMail("en", TITLE, EVENT_CARD, AMOUNT, AMOUNT, "due", False, False, URL)
+PAYMENT = booking.BookingPaymentMail(
+    "en",
+    title=TITLE,
+    card=EVENT_CARD,
+    payment=AMOUNT,
+    amount=AMOUNT,
+    amount_label="due",
+    reversed=False,
+    cancelled=False,
+    url=URL,
+)
 LINK = booking.NewLink(URL, DAY, TITLE, is_pass=False)
 CHANGED = update_mails.ChangedOccurrence(URL, DAY, "Hall", DAY, DAY, paid_by_other=False, join_url=URL)
 CANCELLED = update_mails.CancelledOccurrence(URL, DAY, booked_with_pass=True)
 DIRECT_MAIL_EXAMPLES = [
     AddressChangedMail("en", TITLE, "help@example.org", for_all=True),
     AddressCorrectedMail("en", TITLE, URL),
-    AddressConfirmationMail("en", TITLE, URL, 24),
+    AddressConfirmationMail("en", TITLE, URL, hours=24),
     InvitationMail("en", URL, TITLE),
     EventInvitationMail(
-        "en", EVENT_CARD, [TITLE, DAY], TITLE, AMOUNT, True, 2, DAY, False, URL, URL, unsubscribe=URL
+        "en",
+        card=EVENT_CARD,
+        message=[TITLE, DAY],
+        host=TITLE,
+        price=AMOUNT,
+        has_several_prices=True,
+        companions=2,
+        deadline=DAY,
+        is_reminder=False,
+        yes_url=URL,
+        no_url=URL,
+        unsubscribe=URL,
     ),
-    EventInvitationMail("en", EVENT_CARD, [], "", AMOUNT, False, 0, "", True, URL, URL, unsubscribe=URL),
-    EventInvitationMail("en", EVENT_CARD, [], "", "", False, 0, "", False, URL, URL, unsubscribe=URL),
     EventInvitationMail(
         "en",
-        EVENT_CARD,
-        [],
-        "",
-        "",
-        False,
-        0,
-        "",
-        True,
-        URL,
-        URL,
-        ChangeText(TITLE, DAY, TITLE),
+        card=EVENT_CARD,
+        message=[],
+        host="",
+        price=AMOUNT,
+        has_several_prices=False,
+        companions=0,
+        deadline="",
+        is_reminder=True,
+        yes_url=URL,
+        no_url=URL,
+        unsubscribe=URL,
+    ),
+    EventInvitationMail(
+        "en",
+        card=EVENT_CARD,
+        message=[],
+        host="",
+        price="",
+        has_several_prices=False,
+        companions=0,
+        deadline="",
+        is_reminder=False,
+        yes_url=URL,
+        no_url=URL,
+        unsubscribe=URL,
+    ),
+    EventInvitationMail(
+        "en",
+        card=EVENT_CARD,
+        message=[],
+        host="",
+        price="",
+        has_several_prices=False,
+        companions=0,
+        deadline="",
+        is_reminder=True,
+        yes_url=URL,
+        no_url=URL,
+        change=ChangeText(TITLE, DAY, TITLE),
         unsubscribe=URL,
     ),
     InvitationCancelledMail("en", EVENT_CARD, unsubscribe=URL),
@@ -114,10 +170,10 @@ DIRECT_MAIL_EXAMPLES = [
         URL,
         [
             SaleLine(TITLE, tickets=2, paid="€50", taken=2, capacity=9),
-            SaleLine(TITLE, -1, "", taken=0, capacity=9),
+            SaleLine(TITLE, tickets=-1, paid="", taken=0, capacity=9),
         ],
-        1,
-        2,
+        tickets=1,
+        open_tasks=2,
     ),
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),
     CombinedMail("en", "Club", URL),
@@ -168,15 +224,20 @@ DIRECT_MAIL_EXAMPLES = [
     PAYMENT,
     replace(PAYMENT, reversed=True),
     replace(PAYMENT, cancelled=True, amount_label=""),
-    *(payer_mails.PayerRefundMail("en", TITLE, AMOUNT, True, how) for how in ("", "failed", "otherwise")),
+    *(
+        payer_mails.PayerRefundMail("en", TITLE, AMOUNT, practice=True, outcome=how)
+        for how in ("", "failed", "otherwise")
+    ),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=True),
     update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED], refunded=False),
-    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(booked_with_pass=False)], False),
-    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(transferred=True)], False),
+    update_mails.SeriesCancelledMail(
+        "en", TITLE, [CANCELLED._replace(booked_with_pass=False)], refunded=False
+    ),
+    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(transferred=True)], refunded=False),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED, CHANGED._replace(paid_by_other=True)]),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED], has_new_join_url=True),
     update_mails.SeriesChangedMail("en", TITLE, [CHANGED], change=ChangeText(TITLE, DAY, TITLE)),
-    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(paid_elsewhere=True)], False),
+    update_mails.SeriesCancelledMail("en", TITLE, [CANCELLED._replace(paid_elsewhere=True)], refunded=False),
 ]
 """Enough variants of each direct mail to render every text in its template."""
 DIRECT_MAIL_TEMPLATES = {example.kind.template for example in DIRECT_MAIL_EXAMPLES}
@@ -232,25 +293,25 @@ def test_all_wording_is_in_the_catalogues(template):
 def test_every_branch_of_a_notice_has_its_text_and_values(kind, monkeypatch):
     variables = {}
 
-    def recording(path, layout, language, values):
+    def record_variables(path, layout, language, values):
         variables[path] = set(values)
         return mail_environment.render_template(path, layout, language, values)
 
-    monkeypatch.setattr(built_in_texts, "render_template", recording)
+    monkeypatch.setattr(built_in_texts, "render_template", record_variables)
     Renderer(SENDER, SIGNER, built_in_texts.BuiltInTexts()).mail(notice_data(kind))
     for key, arguments in used_texts(kind.template):
         english = plural_forms("en", key)
-        needed = {*re.findall(r"{(\w+)}", "".join(english)), *(["count"] if english[1:] else [])}
+        needed = {*re.findall(r"{(\w+)}", "".join(english)), *(["count"] if len(english) > 1 else [])}
         assert needed <= arguments | variables[f"mails/{kind.template}.j2"], key
 
 
 def test_right_to_left_mail_mirrors_the_layout_and_isolates_the_title(monkeypatch):
     monkeypatch.setattr(mail_environment, "direction", lambda _: "rtl")
-    letter = render_mail(CONFIRMED, "Ada")
-    assert letter.html.count(' dir="rtl"') == 2
-    assert "text-align:left" not in letter.html
-    assert 'align="right"' not in letter.html
-    assert letter.subject.endswith(f"dates: \u2068{TITLE}\u2069")
+    rendered = render_mail(CONFIRMED, "Ada")
+    assert rendered.html.count(' dir="rtl"') == 2
+    assert "text-align:left" not in rendered.html
+    assert 'align="right"' not in rendered.html
+    assert rendered.subject.endswith(f"dates: \u2068{TITLE}\u2069")
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -274,15 +335,15 @@ def test_direct_mails_show_all_their_wording(template, language):
         for example in DIRECT_MAIL_EXAMPLES
         if example.kind.template == template
     ]
-    letters = [render_mail(example, name) for example in examples for name in ("Ada", "")]
-    plain = "".join(letter.subject + letter.text for letter in letters)
-    html = "".join(letter.html for letter in letters)
+    rendered_mails = [render_mail(example, name) for example in examples for name in ("Ada", "")]
+    plain = "".join(mail.subject + mail.text for mail in rendered_mails)
+    html = "".join(mail.html for mail in rendered_mails)
     for key, _ in used_texts(template):
         assert any(is_shown(form, plain, html) for form in plural_forms(language, key)), key
-    assert all(letter.subject and "\n" not in letter.subject for letter in letters)
+    assert all(mail.subject and "\n" not in mail.subject for mail in rendered_mails)
     assert TITLE not in html
     assert all(
-        letter.html.count('<a class="fill"') <= 1 and "\n\n\n" not in letter.text for letter in letters
+        mail.html.count('<a class="fill"') <= 1 and "\n\n\n" not in mail.text for mail in rendered_mails
     )
     assert "&amp;" not in plain + html.replace("Rock &amp; &lt;Roll&gt;", "")
 
@@ -308,29 +369,38 @@ def test_course_confirmation_has_the_expected_text_and_branding():
     ]
     card = dates_card([(spec, URL) for spec in specs], Formatter("en", NOW_MS, read_later=True))
     mail = booking.BookingConfirmedMail(
-        "en", "Clay", card, "21 January", "€75", "at_door", "", False, None, URL
+        "en",
+        title="Clay",
+        card=card,
+        first_day="21 January",
+        amount="€75",
+        amount_label="at_door",
+        paid="",
+        practice=False,
+        bank_transfer=None,
+        url=URL,
     )
-    letter = render_mail(mail, "Ada", branding, "https://example.org")
-    assert letter.text == (
+    rendered = render_mail(mail, "Ada", branding, "https://example.org")
+    assert rendered.text == (
         "See you on 21 January\n\nTo pay at the door: €75\n\n"
         "Clay\n3 dates, Thursdays 18:00 to 20:00\nOld Brewery, Hall 3\nJanuary: 21, 28\nFebruary: 4\n\n"
         f"Show your tickets:\n{URL}\n\n"
         "-- \nQuestions? Just reply.\nImprint: https://example.org/imprint\n"
     )
-    assert 'src="https://example.org/logo.png"' in letter.html
-    assert "background:#aa0000" in letter.html
+    assert 'src="https://example.org/logo.png"' in rendered.html
+    assert "background:#aa0000" in rendered.html
 
 
 @pytest.mark.parametrize(
-    ("changes", "second"),
+    ("changes", "expected_second_date"),
     [
         ({"starts_local": "2027-10-08T11:00"}, ("Friday 8 October, 11:00 to 18:00", "")),
         ({"venue": text("Barn")}, ("Friday 8 October, 10:00 to 18:00", "Barn")),
     ],
 )
-def test_dates_that_differ_are_listed_one_by_one(changes, second):
+def test_dates_that_differ_are_listed_one_by_one(changes, expected_second_date):
     """No line claims the same hours or venue for all."""
     later = event_spec(**{"starts_local": "2027-10-08T10:00", "ends_local": "2027-10-08T18:00", **changes})
     card = dates_card([(event_spec(), ""), (later, "")], Formatter("en", NOW_MS, read_later=True))
     assert (card.when, card.months, bool(card.venue)) == ("", (), "venue" not in changes)
-    assert (card.dates[1].label.replace("\u00a0", " "), card.dates[1].detail) == second
+    assert (card.dates[1].label.replace("\u00a0", " "), card.dates[1].detail) == expected_second_date

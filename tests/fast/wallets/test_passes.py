@@ -29,15 +29,28 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
     """A link cannot update an object that Google already has, so a moved event needs new ids."""
     place = "Great Hall of the Old University, Unter den Linden 6, 10117 Berlin, Germany"
     content = WalletPassContent(
-        f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", "Annual conference of the society for old instruments",
-        "Society for old instruments", place, "2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00",
-        "Ada Lovelace", "Members with workshop", f"https://tickets.example.org/t/{'a' * 9}", "ABCD-EFGH-JKLM",
-        "#336699", "en",
-    )  # fmt: skip
+        f"reg_{'0' * 32}",
+        seat=1,
+        holder=0,
+        event=f"evt_{'0' * 32}",
+        title="Annual conference of the society for old instruments",
+        organizer="Society for old instruments",
+        venue=place,
+        starts_at="2031-10-04T19:00:00+02:00",
+        ends_at="2031-10-04T22:00:00+02:00",
+        name="Ada Lovelace",
+        category="Members with workshop",
+        code=f"https://tickets.example.org/t/{'a' * 9}",
+        ticket="ABCD-EFGH-JKLM",
+        colour="#336699",
+        language="en",
+    )
     ids = set()
     for day in ("04", "05"):
         moved = content._replace(starts_at=f"2031-10-{day}T19:00:00+02:00")
-        token = settings_with_wallets(files).google_passes.link(moved, 1_900_000_000).removeprefix(SAVE_URL)
+        token = (
+            settings_with_wallets(files).google_passes.link(moved, now_s=1_900_000_000).removeprefix(SAVE_URL)
+        )
         assert len(token) <= GOOGLE_TOKEN_MAX_CHARS
         payload = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["payload"]
         ids |= {payload["eventTicketClasses"][0]["id"], payload["eventTicketObjects"][0]["id"]}
@@ -45,11 +58,29 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
 
 
 def test_an_updated_google_pass_of_a_course_shows_one_day(files):
-    """`times` holds the course's start, the end of its last day, and the end of its first day."""
-    times = "2031-10-04T19:00:00+02:00", "2031-12-04T22:00:00+01:00", "2031-10-04T22:00:00+02:00"
-    content = WalletPassContent("reg", 1, 0, "evt", "Clay", "", "", *times[:2], *[""] * 5, "en", times[2])
+    start = "2031-10-04T19:00:00+02:00"
+    first_day_end = "2031-10-04T22:00:00+02:00"
+    last_day_end = "2031-12-04T22:00:00+01:00"
+    content = WalletPassContent(
+        "reg",
+        seat=1,
+        holder=0,
+        event="evt",
+        title="Clay",
+        organizer="",
+        venue="",
+        starts_at=start,
+        ends_at=last_day_end,
+        name="",
+        category="",
+        code="",
+        ticket="",
+        colour="",
+        language="en",
+        day_ends_at=first_day_end,
+    )
     ticket_class = settings_with_wallets(files).google_passes.objects(content)["eventTicketClass"]
-    assert ticket_class["dateTime"] == {"start": times[0], "end": times[2]}
+    assert ticket_class["dateTime"] == {"start": start, "end": first_day_end}
 
 
 @pytest.mark.parametrize(

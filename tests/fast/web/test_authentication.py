@@ -145,7 +145,9 @@ def test_limits_are_per_event_and_a_repeated_guess_counts_once():
 
 
 def test_address_table_is_bounded_and_an_ipv6_subnet_counts_as_one_address():
-    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted=(), times=LocalBucketStore(10))
+    limiter = RateLimiter(
+        ManualClock(), rate_per_s=1.0, burst=1.0, trusted=(), times=LocalBucketStore(most=10)
+    )
     for number in range(100):
         limiter.take(f"10.0.0.{number}")
     assert len(limiter) == 10
@@ -169,7 +171,7 @@ def test_address_table_is_bounded_and_an_ipv6_subnet_counts_as_one_address():
     ],
 )
 def test_forwarded_header_is_honoured_only_from_trusted_proxies(peer, forwarded, expected):
-    limiter = RateLimiter(ManualClock(), 1.0, 1.0, trusted=("10.0.0.0/8",))
+    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted=("10.0.0.0/8",))
     headers = {b"x-forwarded-for": forwarded.encode()} if forwarded else {}
     assert limiter.address({"client": (peer, 1)}, headers) == expected
     assert limiter.address({"client": None}, {}) == ""
@@ -205,7 +207,7 @@ async def test_check_in_key_cannot_read_a_draft():
 
 def test_conflicting_forwarding_headers_fall_back_to_the_peer_address():
     """A proxy sets one of the two headers and passes the other through, so a client could forge it."""
-    limiter = RateLimiter(ManualClock(), 1.0, 1.0, trusted=("10.0.0.0/8",))
+    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted=("10.0.0.0/8",))
     scope = {"client": ("10.0.0.1", 5)}
     honest = {b"x-forwarded-for": b"198.51.100.7"}
     assert limiter.address(scope, honest) == "198.51.100.7"

@@ -113,13 +113,13 @@ async def scan(platform: Platform, event: str, ticket: str, scan_id: str, **fiel
 async def register_and_transfer(platform: Platform, event: str, seat: int | None = None) -> tuple[str, str]:
     """Register and transfer, and return the old link and the first ticket's old code."""
     created = (await platform.register(event, person("Ada", 2))).json()
-    seats = created["registration"]["seats"]
+    tickets = created["registration"]["seats"]
     body = {"contact": {"name": "Eve", "email": "eve@example.org"}}
     if seat is not None:
-        body["seat"] = seats[seat]["number"]
+        body["seat"] = tickets[seat]["number"]
     response = await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
     assert response.status_code == 200, response.text
-    return created["link"], seats[0]["ticket"]
+    return created["link"], tickets[0]["ticket"]
 
 
 async def unknown_event(platform):
@@ -198,8 +198,10 @@ async def access_code_used_up(platform):
 async def too_many_invitations(platform):
     event = await platform.open_event()
     stored = (await platform.ledger.event(event)).event
-    last = [Invitation("bob@example.org", "", "en", "bob")]
-    await platform.service.base.stores.invitations.add(stored, limits.INVITATIONS_PER_EVENT_MAX + 1, last, "")
+    invitations = [Invitation("bob@example.org", "", "en", "bob")]
+    await platform.service.base.stores.invitations.add(
+        stored, limits.INVITATIONS_PER_EVENT_MAX + 1, invitations, ""
+    )
     return await platform.organizer.post(
         f"/v1/events/{event}/invitations", json={"addresses": "ada@example.org"}
     )
@@ -230,8 +232,8 @@ WORKSHOP_ADDON = {"key": "rust", "addon_to": [], "pools": ["main"]}
 
 
 async def slot_not_offered(platform):
-    seat = {"category": "std", "slot": "entry/1"}
-    return await platform.register(await platform.open_event(), person() | {"seats": [seat]})
+    ticket = {"category": "std", "slot": "entry/1"}
+    return await platform.register(await platform.open_event(), person() | {"seats": [ticket]})
 
 
 async def spot_not_offered(platform, spot="Z/1"):
@@ -250,8 +252,8 @@ async def addon_not_allowed(platform):
 
 async def price_refused(platform):
     event = await platform.open_event()
-    seat = {"category": "std", "price_minor": 5}
-    return await platform.register(event, person() | {"seats": [seat]})
+    ticket = {"category": "std", "price_minor": 5}
+    return await platform.register(event, person() | {"seats": [ticket]})
 
 
 async def payment_refused(platform):
@@ -262,7 +264,7 @@ async def payment_refused(platform):
 async def refund_in_progress(platform):
     refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
     ada = await refund_client.paid("Ada", amount=3000)
-    await begin_bank_refund(platform, ada["id"], 500)
+    await begin_bank_refund(platform, ada["id"], amount_minor=500)
     return await platform.organizer.post(
         f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -500}
     )
@@ -287,10 +289,10 @@ async def unknown_batch(platform):
 
 async def offer_over(platform):
     link = await register_for_link(platform, await platform.open_event())
-    seat = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0][
-        "number"
-    ]
-    created = (await post(platform.public, f"/v1/registrations/{link}/offers", seat=seat)).json()
+    ticket_number = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][
+        0
+    ]["number"]
+    created = (await post(platform.public, f"/v1/registrations/{link}/offers", seat=ticket_number)).json()
     await post(platform.public, f"/v1/registrations/{link}/cancel")
     return await platform.public.get(f"/v1/offers/{created['offer']}")
 
@@ -383,7 +385,7 @@ async def seat_checked_in(platform):
 
 async def ticket_replaced(platform):
     event = await platform.open_event()
-    _, ticket = await register_and_transfer(platform, event, 0)
+    _, ticket = await register_and_transfer(platform, event, seat=0)
     return await scan(platform, event, ticket, "1")
 
 
@@ -394,13 +396,13 @@ async def practice_ticket(platform):
     paying = await post(platform.public, f"/v1/registrations/{created['link']}/online-payments")
     await platform.public.post(f"/practice-payments/{paying.json()['id']}", data={"do": "pay"})
     await platform.public.get(f"/r/{created['link']}/paid")
-    return await scan(platform, event, platform.signer.ticket(event, 1, 1), "1")
+    return await scan(platform, event, platform.signer.ticket(event, seat=1, holder=1), "1")
 
 
 async def not_confirmed(platform):
     event = await platform.open_event(**HELD_UNTIL_ORGANIZER_CONFIRMS)
     await platform.register(event)
-    ticket = platform.signer.ticket(event, 1, 1)
+    ticket = platform.signer.ticket(event, seat=1, holder=1)
     return await scan(platform, event, ticket, "1")
 
 
@@ -441,8 +443,8 @@ async def further_unpaid_order(platform, name):
     event = await platform.open_event(
         payment={"at_door": True}, seats_per_registration=1, unpaid_limit={"mailbox_seats": 1}
     )
-    for earlier in ("Ada", "Bo"):
-        await platform.register(event, person(earlier, payment="at_door"))
+    for earlier_buyer in ("Ada", "Bo"):
+        await platform.register(event, person(earlier_buyer, payment="at_door"))
     return await platform.register(event, person(name, payment="at_door"))
 
 
@@ -505,7 +507,9 @@ async def create_messages(platform, status, number=1):
     records = RecordStore(platform.documents, platform.signer, platform.entropy, "message", Message)
     message = Message(msgspec.convert(body, MessageIn), changed_ms=1, status=status)
     ids = [f"msg_{index:032d}" for index in range(number)]
-    await records.add(*(records.new("acme", message_id, message, 1, event=event) for message_id in ids))
+    await records.add(
+        *(records.new("acme", message_id, message, created_ms=1, event=event) for message_id in ids)
+    )
     return f"/v1/events/{event}/messages", ids[0], body
 
 
@@ -654,7 +658,7 @@ async def key_reused(platform):
 
 
 async def too_many_requests(platform):
-    platform.service._middleware.rates.set_limits(0.001, 1.0)
+    platform.service._middleware.rates.set_limits(rate_per_s=0.001, burst=1.0)
     await platform.public.get("/")
     return await platform.public.get("/v1/events")
 
@@ -916,7 +920,16 @@ async def too_many_endpoints(platform):
 
 async def too_many_templates(platform):
     for number in range(limits.TEMPLATES_PER_ORGANIZER_MAX):
-        template = NoticeTemplate("acme", "reminder", f"x-{number}", 1, "Soon", "Soon", "", 1)
+        template = NoticeTemplate(
+            "acme",
+            kind="reminder",
+            locale=f"x-{number}",
+            version=1,
+            subject="Soon",
+            text="Soon",
+            html="",
+            created_ms=1,
+        )
         await platform.notification_settings.save_template(template)
     return await platform.organizer.put("/v1/templates/reminder/en", json={"subject": "Soon", "text": "Soon"})
 

@@ -32,45 +32,45 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def set_price(platform, event, price_minor):
-    tickets = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
-    tickets[0]["price"]["amount_minor"] = price_minor
-    changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": tickets})
+    ticket_types = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
+    ticket_types[0]["price"]["amount_minor"] = price_minor
+    changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": ticket_types})
     assert changed.status_code == 200, changed.text
 
 
 async def test_total_adds_up_dates_with_different_prices():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        await set_price(platform, events[-1], 10000)
-        page = f"/e/acme/{series}/dates"
-        assert "€225" in (await platform.public.get(page)).text, "the price of the course"
-        chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in events}
-        html = (await platform.public.get(page, params=chosen)).text
+        await set_price(platform, events[-1], price_minor=10000)
+        path = f"/e/acme/{series}/dates"
+        assert "€225" in (await platform.public.get(path)).text, "the price of the course"
+        chosen = {"ticket": "std"} | {f"d.{event}": "1" for event in events}
+        html = (await platform.public.get(path, params=chosen)).text
         assert "Total €225.00" in words_on(html)
         assert "1 × Standard, 6 dates €225.00 Total" in words_on(html)
         assert re.findall(r"<li>\s*([^<]+) · €100", html) == ["Tuesday 22\xa0April 2031, 19:00"]
-        booked = await platform.public.post(page, data=hidden_inputs(html) | ADA)
+        booked = await platform.public.post(path, data=hidden_inputs(html) | ADA)
         assert "€225 " in (await platform.public.get(booked.headers["location"])).text
 
 
 async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {"all": "1", "d.": "1"}
-        form = hidden_inputs((await platform.public.get(page, params=chosen)).text) | ADA
+        path, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {"all": "1", "d.": "1"}
+        form = hidden_inputs((await platform.public.get(path, params=chosen)).text) | ADA
         added = {"dates": ["2031-05-06T19:00"]}
         assert (await platform.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200
         await wait_for_series(platform, series)
-        review = await platform.public.post(page, data=form)
+        review = await platform.public.post(path, data=form)
         assert review.status_code == 409
         assert "Nothing is booked yet." in review.text
         assert "Total €175.00" in words_on(review.text)
         form = hidden_inputs(review.text) | ADA
-        await set_price(platform, events[0], 3000)
-        review = await platform.public.post(page, data=form)
+        await set_price(platform, events[0], price_minor=3000)
+        review = await platform.public.post(path, data=form)
         assert "Total €180.00" in words_on(review.text)
         booked = await platform.public.post(
-            page, data=hidden_inputs(review.text) | ADA | {"key": new_idempotency_key()}
+            path, data=hidden_inputs(review.text) | ADA | {"key": new_idempotency_key()}
         )
         assert booked.status_code == 303, booked.text
 
@@ -79,7 +79,7 @@ async def create_draft_course(platform, **changes):
     """Return a course whose first date is a draft."""
     event = (await platform.organizer.post("/v1/events", json=EVENT | TIMES | PRICED)).json()["id"]
     series = await create_weekly_series(platform, event=event, only_together=True, **changes)
-    return series, [item["event"] for item in await dates_of(platform, series)]
+    return series, [date["event"] for date in await dates_of(platform, series)]
 
 
 async def test_course_cannot_be_booked_while_only_one_date_is_open():
@@ -87,7 +87,8 @@ async def test_course_cannot_be_booked_while_only_one_date_is_open():
         series, events = await create_draft_course(platform)
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/open")).is_success
         alone = await book(platform, booking(events[:1], payment="at_door"))
-        assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
+        assert alone.status_code == 409
+        assert alone.json()["type"].endswith("only_together")
         assert (await platform.register(events[0])).status_code == 409
         page = (await platform.public.get(f"/e/acme/{series}")).text
         assert "not on sale yet" in page
@@ -98,7 +99,8 @@ async def test_course_cannot_be_booked_while_its_first_date_is_a_draft():
     async with running_platform() as platform:
         series, events = await create_draft_course(platform, open=True)
         partial_booking = await book(platform, booking(events[1:], payment="at_door"))
-        assert (partial_booking.status_code, partial_booking.json()["type"][-13:]) == (409, "only_together")
+        assert partial_booking.status_code == 409
+        assert partial_booking.json()["type"].endswith("only_together")
         assert (await book(platform, booking(events, payment="at_door"))).status_code == 409
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/open")).is_success
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
@@ -110,9 +112,11 @@ async def test_a_course_promises_refunds_only_until_it_begins():
     async with running_platform() as platform:
         steps = [{"hours": 0, "percent": 100}]
         series, events = await create_course_series(platform, returning=True, refund_steps=steps)
-        chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in events}
-        order = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
-        booked = await platform.public.post(f"/e/acme/{series}/dates", data=hidden_inputs(order) | ADA)
+        chosen = {"ticket": "std"} | {f"d.{event}": "1" for event in events}
+        checkout_page = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
+        booked = await platform.public.post(
+            f"/e/acme/{series}/dates", data=hidden_inputs(checkout_page) | ADA
+        )
         registration_paths = re.findall(
             r'href="(/r/\w+)', (await platform.public.get(booked.headers["location"])).text
         )
@@ -124,14 +128,14 @@ async def test_a_course_promises_refunds_only_until_it_begins():
             html = (await platform.public.get(f"{page}?all=1")).text
             promised = set(re.findall(r"Full refund until ([^,]+), 19:00", html))
             assert promised == {"18\xa0March 2031"}, page
-        assert order.count("Full refund until") == 1
+        assert checkout_page.count("Full refund until") == 1
 
 
 async def test_cancelled_course_has_one_provider_refund_and_one_mail():
     steps = [{"hours": 0, "percent": 100}]
     async with online_shop(returning=True, refund_steps=steps, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, only_together=True)
-        events = [item["event"] for item in await dates_of(platform, series)]
+        events = [date["event"] for date in await dates_of(platform, series)]
         created = (await book(platform, booking(events))).json()
         payment = await start_online_payment(platform, link := created["dates"][0]["link"])
         assert provider.pay(payment["id"])
@@ -173,14 +177,14 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
         payment = (await start_online_payment(platform, links[0]))["id"]
         assert provider.pay(payment)
         await send_payment_webhook(platform, payment)
-        (page,), refund = provider.pages.values(), provider.refund
+        (checkout,), refund = provider.pages.values(), provider.refund
 
         async def all_dates_have(paid_minor):
             dates = [await registration(platform, link) for link in links]
             return all(date["payment"]["paid_minor"] == paid_minor for date in dates)
 
         async def lose_first_response(account, order):
-            is_first, result = not page.refunds, await refund(account, order)
+            is_first, result = not checkout.refunds, await refund(account, order)
             if is_first:
                 raise OutcomeUnknown("no answer")
             return result
@@ -189,20 +193,20 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
         monkeypatch.setattr(provider, "refund", lose_first_response)
         await platform.public.post(f"/r/{links[0]}/dates/cancel", data={"key": new_idempotency_key()})
         await eventually(partial(all_dates_have, 0))
-        (name,) = page.refunds
-        assert page.refunded_minor == 15000
-        page.refunds[name] = ProviderRefund(name, RefundState.FAILED, "the card is closed")
+        (refund_id,) = checkout.refunds
+        assert checkout.refunded_minor == 15000
+        checkout.refunds[refund_id] = ProviderRefund(refund_id, RefundState.FAILED, "the card is closed")
         await send_payment_webhook(platform, payment)
         await eventually(partial(all_dates_have, 2500))
-        assert list(page.refunds) == [name]
+        assert list(checkout.refunds) == [refund_id]
 
 
 async def test_course_mail_has_venue_payment_and_contact_details():
     async with running_platform() as platform:
-        about = {"contact": "clay@example.org", "imprint": "https://example.org/imprint"}
-        assert (await platform.organizer.put("/v1/branding", json=about)).is_success
-        rule = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
-        _, events = await create_course_series(platform, venue="The old mill", **rule)
+        branding = {"contact": "clay@example.org", "imprint": "https://example.org/imprint"}
+        assert (await platform.organizer.put("/v1/branding", json=branding)).is_success
+        refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
+        _, events = await create_course_series(platform, venue="The old mill", **refund_terms)
         assert (await book(platform, booking(events, payment="at_door"))).status_code == 200
         ((_, mail),) = mails(platform)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
@@ -217,8 +221,8 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
     async with running_platform() as platform:
         _, events = await create_course_series(platform)
         links = [
-            item["link"]
-            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+            date["link"]
+            for date in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
@@ -229,15 +233,19 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
         assert "€125" in page
         assert "€150" not in page
         assert "Give back all dates" in page
-        left = (await platform.public.get(f"/v1/registrations/{links[1]}/dates")).json()
-        assert (len(left["dates"]), left["total_minor"], left["due_minor"]) == (5, 12500, 12500)
-        path = f"/v1/registrations/{left['dates'][0]['registration']}/dates/payments"
+        remaining_booking = (await platform.public.get(f"/v1/registrations/{links[1]}/dates")).json()
+        assert (
+            len(remaining_booking["dates"]),
+            remaining_booking["total_minor"],
+            remaining_booking["due_minor"],
+        ) == (5, 12500, 12500)
+        path = f"/v1/registrations/{remaining_booking['dates'][0]['registration']}/dates/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 2500})).is_success
         page = (await platform.public.get(f"/r/{links[1]}")).text
         assert "All dates together: €125<" in page
         assert re.findall(r"€100 ([^<]+)", page) == ["to pay at the door for all dates"]
         paid = (await platform.organizer.post(path, json={"amount_minor": 10000})).json()
-        assert [item["due_minor"] for item in paid["dates"]] == [0] * 5
+        assert [date["due_minor"] for date in paid["dates"]] == [0] * 5
         cancelled = await platform.public.post(
             f"/r/{links[1]}/dates/cancel", data={"key": new_idempotency_key()}
         )
@@ -254,7 +262,7 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
         series = await create_weekly_series(
             platform, event=await platform.open_event(**TIMES, **(PRICED | event_fields))
         )
-        events, page = [item["event"] for item in await dates_of(platform, series)], f"/e/acme/{series}/dates"
+        events, page = [date["event"] for date in await dates_of(platform, series)], f"/e/acme/{series}/dates"
         assert (await platform.register(events[0])).status_code == 201
         assert re.findall(r'name="n\.(\w+)"[^>]*max="2"', (await platform.public.get(page)).text) == [
             "std",
@@ -279,21 +287,21 @@ async def test_course_refund_deadlines_count_from_the_first_date():
     steps = [{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}]
     async with running_platform() as platform:
         series, events = await create_course_series(platform, returning=True, refund_steps=steps)
-        chosen = {"n.std": "1"} | {f"d.{item}": "1" for item in events}
-        order = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
+        chosen = {"n.std": "1"} | {f"d.{event}": "1" for event in events}
+        checkout_page = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
         links = [
-            item["link"]
-            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+            date["link"]
+            for date in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
         for html in (
-            order,
+            checkout_page,
             *[
-                (await platform.public.get(item)).text
-                for item in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")
+                (await platform.public.get(path)).text
+                for path in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")
             ],
         ):
             assert re.findall(r"refund until (\d+)\sMarch", html) == ["11", "17"]
-        ids = [(await registration(platform, item))["id"] for item in links]
+        ids = [(await registration(platform, link))["id"] for link in links]
         paid = await platform.organizer.post(
             f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
         )
@@ -318,16 +326,16 @@ async def test_excluded_date_keeps_its_registrations_and_is_off_sale_until_resto
         assert (await book(platform, others)).json()["state"] == "confirmed"
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})
         await wait_for_series(platform, series)
-        assert [item["status"] for item in await dates_of(platform, series)] == ["open"] * 6
+        assert [date["status"] for date in await dates_of(platform, series)] == ["open"] * 6
         assert events[1] in (await platform.public.get(f"/e/acme/{series}/dates")).text
 
 
 async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
     async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, only_together=True)
-        events = [item["event"] for item in await dates_of(platform, series)]
+        events = [date["event"] for date in await dates_of(platform, series)]
         created = (await book(platform, booking(events, payment="at_door"))).json()
-        links = [item["link"] for item in created["dates"]]
+        links = [date["link"] for date in created["dates"]]
         first = (await registration(platform, links[0]))["id"]
         cash = {"amount_minor": 2500, "source": "by_hand"}
         assert (await platform.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
@@ -351,9 +359,9 @@ async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
 async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_others(rebooked_count, received):
     async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, changeable_until=2)
-        events = [item["event"] for item in await dates_of(platform, series)]
+        events = [date["event"] for date in await dates_of(platform, series)]
         created = (await book(platform, booking(events[:2], payment="at_door"))).json()
-        links = [item["link"] for item in created["dates"]]
+        links = [date["link"] for date in created["dates"]]
         await platform.public.post(f"/r/{links[0]}/pay", data={"key": new_idempotency_key()})
         payment, before = await start_online_payment(platform, links[0]), len(mails(platform))
         for link, target in zip(links[:rebooked_count], events[2:], strict=False):
@@ -367,7 +375,7 @@ async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_oth
 async def test_course_page_shows_the_total_price_per_ticket_type():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        await set_price(platform, events[-1], 10000)
+        await set_price(platform, events[-1], price_minor=10000)
         page = (await platform.public.get(f"/e/acme/{series}")).text
         assert re.findall(r'"big">([^<]+)</span> (\w+)', page) == [
             ("€225", "Standard"),
@@ -380,9 +388,9 @@ async def book_three_of_six_dates(platform):
     """Book the first three of six dates, and return all event ids and the registration links."""
     event = await platform.open_event(**TIMES, **PRICED)
     series = await create_weekly_series(platform, event=event, changeable_until=24)
-    events = [item["event"] for item in await dates_of(platform, series)]
+    events = [date["event"] for date in await dates_of(platform, series)]
     created = (await book(platform, booking(events[:3], payment="at_door"))).json()
-    return events, [item["link"] for item in created["dates"]]
+    return events, [date["link"] for date in created["dates"]]
 
 
 async def test_cancelling_all_dates_skips_a_date_that_has_begun():
@@ -393,7 +401,7 @@ async def test_cancelling_all_dates_skips_a_date_that_has_begun():
             f"/r/{links[1]}/dates/cancel", data={"key": new_idempotency_key()}
         )
         assert cancelled.status_code == 303, cancelled.text
-        statuses = [(await registration(platform, item))["status"] for item in links]
+        statuses = [(await registration(platform, link))["status"] for link in links]
         assert statuses == ["confirmed", "cancelled", "cancelled"]
 
 
@@ -410,8 +418,8 @@ async def test_booking_page_redirects_to_the_series_when_no_date_is_open():
     async with running_platform() as platform:
         event = await platform.open_event(**TIMES, **PRICED)
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
-        for item in await dates_of(platform, series):
-            assert (await platform.organizer.post(f"/v1/events/{item['event']}/close")).is_success
+        for date in await dates_of(platform, series):
+            assert (await platform.organizer.post(f"/v1/events/{date['event']}/close")).is_success
         response = await platform.public.get(f"/e/acme/{series}/dates")
         assert response.headers["location"].startswith(f"/e/acme/{series}?")
 
@@ -434,9 +442,9 @@ async def test_organizer_cancelling_all_dates_keeps_the_past_ones():
         created = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         path = f"/v1/registrations/{(await registration(platform, created[1]['link']))['id']}/dates"
         wall_clock.move_to("2031-03-20T12:00")
-        left = await platform.organizer.post(f"{path}/cancel", json={})
-        assert left.is_success, left.text
-        statuses = [(await registration(platform, item["link"]))["status"] for item in created]
+        response = await platform.organizer.post(f"{path}/cancel", json={})
+        assert response.is_success, response.text
+        statuses = [(await registration(platform, date["link"]))["status"] for date in created]
         assert statuses == ["confirmed", *["cancelled"] * 5]
 
 
@@ -444,30 +452,34 @@ async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
         links = [
-            item["link"]
-            for item in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+            date["link"]
+            for date in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         ]
-        first = (await registration(platform, links[0]))["id"]
+        first_id = (await registration(platform, links[0]))["id"]
         await platform.organizer.post(
-            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000}
+            f"/v1/registrations/{first_id}/dates/payments", json={"amount_minor": 15000}
         )
         await platform.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
         assert "No other date has room" in (await platform.public.get(f"/r/{links[1]}")).text
         added = await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
         assert added.status_code == 200, added.text
         await wait_for_series(platform, series)
-        new = (await dates_of(platform, series))[-1]["event"]
+        added_event = (await dates_of(platform, series))[-1]["event"]
 
-        async def offered():
+        async def offered_events():
             return re.findall(
                 r'<option value="(evt_\w+)"', (await platform.public.get(f"/r/{links[1]}/date")).text
             )
 
-        assert await eventually(offered) == [new]
+        assert await eventually(offered_events) == [added_event]
         assert "/date?" not in (await platform.public.get(f"/r/{links[2]}")).text
-        assert (await submit_date_change(platform, links[1], new)).status_code == 303
+        assert (await submit_date_change(platform, links[1], added_event)).status_code == 303
         dates = (await platform.public.get(f"/v1/registrations/{links[0]}/dates")).json()
-        assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (new, 15000, 0)
+        assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (
+            added_event,
+            15000,
+            0,
+        )
 
 
 async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancellation():
@@ -475,8 +487,8 @@ async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancella
         _, events = await create_course_series(platform)
         dates = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         has_notice = []
-        for item in dates[-2:]:
-            registration_id = (await platform.public.get(f"/v1/registrations/{item['link']}")).json()[
+        for date in dates[-2:]:
+            registration_id = (await platform.public.get(f"/v1/registrations/{date['link']}")).json()[
                 "registration"
             ]["id"]
             path, key = (
@@ -485,7 +497,7 @@ async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancella
             )
             assert (await platform.organizer.post(path, json={}, headers=key)).is_success
             has_notice.append(
-                "Your other dates are not affected." in (await platform.public.get(f"/r/{item['link']}")).text
+                "Your other dates are not affected." in (await platform.public.get(f"/r/{date['link']}")).text
             )
         assert has_notice == [True, False]
 
@@ -493,19 +505,20 @@ async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancella
 async def test_booking_a_course_needs_a_linear_number_of_event_reads(monkeypatch):
     async with running_platform() as platform:
         series = await create_weekly_series(platform, rule="FREQ=DAILY;COUNT=40", only_together=True)
-        events = [item["event"] for item in await dates_of(platform, series)]
+        events = [date["event"] for date in await dates_of(platform, series)]
         queries = platform.service.base.ports.queries
         read = AsyncMock(wraps=queries.event)
         monkeypatch.setattr(queries, "event", read)
         assert (await book(platform, booking(events))).status_code == 200
-        assert len(events) == 40 < read.await_count < 10 * 40
+        assert len(events) == 40
+        assert len(events) < read.await_count < 10 * len(events)
 
 
 @pytest.mark.parametrize("scheduled_count", [1, 6])
 async def test_process_that_cached_a_course_during_its_creation_sees_all_dates(monkeypatch, scheduled_count):
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        monkeypatch.setattr(limits, "BRANDING_FRESH_S", 3600.0)
+        monkeypatch.setattr(limits, "BRANDING_FRESH_S", 3600.0)  # also the series cache's lifetime
         creator, reader = (SeriesStore(platform.externals.ports, platform.signer) for _ in range(2))
         complete = (await creator.find("acme", series)).value
         first, *later = complete.dates[:scheduled_count]

@@ -16,7 +16,7 @@ from tests.support.invoices.business import COMPANY, SELLER
 from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking, open_dates
-from tests.support.series.passes import book as visit
+from tests.support.series.passes import book as book_visit
 from tests.support.series.passes import buy_pass, create_pass_sale
 from tests.support.series.priced_dates import PRICED, book_priced_dates
 from tests.support.series.series import dates as dates_of
@@ -66,7 +66,7 @@ async def addresses(platform, ids):
 async def reachable_ids(platform, link):
     """Return the ids of all registrations that the link gives access to."""
     dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
-    return [item["registration"] for item in dates]
+    return [date["registration"] for date in dates]
 
 
 @pytest.mark.parametrize(("rules_version", "visible_invoices"), [(8, []), (9, [(False, 2500)])])
@@ -110,7 +110,7 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
         ids = [await id_of(platform, item) for item in old_links]
         await eventually(lambda: invoices(platform, old_links[0]))
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/cancel", json={})
-        bo_link, before = await transfer_to_bo(platform, ids[3]), len(mails(platform))
+        bo_link, mail_count = await transfer_to_bo(platform, ids[3]), len(mails(platform))
         old_encryption_key = (await platform.ledger.registration(ids[2])).box.key_id
         link = await correct_email(platform, ids[1])
         assert await addresses(platform, ids) == [
@@ -123,20 +123,21 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
             ids[1:3],
             ids[3:],
         )
-        assert (bool(await invoices(platform, link)), await invoices(platform, bo_link)) == (True, [])
+        assert await invoices(platform, link)
+        assert await invoices(platform, bo_link) == []
         for item in old_links:
             assert "link_replaced" in (await platform.public.get(f"/v1/registrations/{item}/dates")).text
-        ((to, mail),) = mails(platform)[before:]
+        ((to, mail),) = mails(platform)[mail_count:]
         text = mail.get_body(("plain",)).get_content()
         assert to == CORRECT_EMAIL
         assert [await link_of(platform, item) in text for item in ids] == [False, True, True, False]
         assert "example.com" not in json.dumps((await platform.organizer.get("/v1/jobs")).json())
         await platform.organizer.post(f"/v1/events/{events[2]}/erasures", json={"email": CORRECT_EMAIL})
 
-        async def destroyed():
+        async def is_old_key_destroyed():
             return not await platform.vault.keys([old_encryption_key])
 
-        await eventually(destroyed)
+        await eventually(is_old_key_destroyed)
 
 
 async def test_self_service_email_change_applies_to_all_dates():
@@ -177,8 +178,8 @@ async def test_old_links_do_not_reveal_the_new_link_while_the_correction_job_is_
             [],
         )
         assert link not in (await platform.public.get(f"/r/{old_links[1]}?all=1")).text
-        (job,) = await platform.service.jobs.records.page("acme", 1, event=events[0])
-        await JobRunner.run_now(platform.service.jobs, job, 30)
+        (job,) = await platform.service.jobs.records.page("acme", limit=1, event=events[0])
+        await JobRunner.run_now(platform.service.jobs, job, wait_s=30)
         assert await reachable_ids(platform, link) == ids
 
 
@@ -186,11 +187,11 @@ async def test_restricted_api_key_corrects_only_its_own_events():
     """Otherwise the key's owner could obtain the links for other events."""
     async with running_platform() as platform:
         created, ids = await book_priced_dates(platform)
-        key, text = new_api_key("acme", [Scope.WRITE], platform.entropy, platform.clock)
+        key, secret = new_api_key("acme", [Scope.WRITE], platform.entropy, platform.clock)
         await platform.access.add(
-            replace(key, events=frozenset(item["event"] for item in created["dates"][:2]))
+            replace(key, events=frozenset(date["event"] for date in created["dates"][:2]))
         )
-        link = await correct_email(platform, ids[0], platform.client(text))
+        link = await correct_email(platform, ids[0], platform.client(secret))
         assert await addresses(platform, ids) == [CORRECT_EMAIL, CORRECT_EMAIL, "ada@example.org"]
         assert (
             await reachable_ids(platform, link),
@@ -201,15 +202,15 @@ async def test_restricted_api_key_corrects_only_its_own_events():
         )
 
 
-@pytest.mark.parametrize("corrected", [0, 1], ids=["card", "visit"])
-async def test_correcting_a_pass_or_a_visit_updates_the_pass_and_all_visits(corrected):
+@pytest.mark.parametrize("corrected_index", [0, 1], ids=["pass", "visit"])
+async def test_correcting_a_pass_or_a_visit_updates_the_pass_and_all_visits(corrected_index):
     async with running_platform(partitions=2) as platform:
         series, sale = await create_pass_sale(platform)
         links = [await buy_pass(platform, sale)]
         for date in (await dates_of(platform, series))[:2]:
-            links.append((await visit(platform, links[0], date["event"])).json()["link"])
+            links.append((await book_visit(platform, links[0], date["event"])).json()["link"])
         ids = [await id_of(platform, item) for item in links]
-        await correct_email(platform, ids[corrected])
+        await correct_email(platform, ids[corrected_index])
         assert await addresses(platform, ids) == [CORRECT_EMAIL] * 3
         pass_link, *visits = [await link_of(platform, item) for item in ids]
         views = (await platform.public.get(f"/v1/registrations/{pass_link}/visits")).json()["items"]

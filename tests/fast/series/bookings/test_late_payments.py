@@ -1,9 +1,9 @@
 """Tests that a payment arriving after a booking's reservations have expired confirms all of its dates or
 none.
 
-The booking has three €25 dates (occurrences). `full` is the index of the date that sells out in the meantime,
-or None. Scenarios run in virtual time, most under both the legacy decision rules (version 10) and the newest.
-Replacing the provider's `look` and `close` calls keeps the server from learning of a payment.
+The booking has three €25 dates (occurrences). `sold_out_index` is the index of the date that sells out in the
+meantime, or None. Scenarios run in virtual time, most under both the legacy decision rules (version 10) and
+the newest. Replacing the provider's `look` and `close` calls keeps the server from learning of a payment.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 
 both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-full_occurrences = pytest.mark.parametrize("full", [None, 0, 2])
+full_occurrences = pytest.mark.parametrize("sold_out_index", [None, 0, 2])
 
 
 async def create_held_booking(platform):
@@ -40,25 +40,29 @@ async def create_held_booking(platform):
     return events, (await book(platform, booking(events, payment="online"))).json()["dates"][0]["link"]
 
 
-async def expire_holds(simulation, events, full):
-    """Wait until the holds have expired, then sell the seat of date number `full`, if given."""
+async def expire_holds(simulation, events, sold_out_index):
+    """Wait until the holds have expired, then sell the seat of date number `sold_out_index`, if given."""
     for _ in range(2):
         await simulation.wait_hours(25)
     assert await simulation.taken(events) == [0] * 3
-    if full is not None:
-        assert (await simulation.platform.register(events[full], person("Bo", payment="at_door"))).is_success
+    if sold_out_index is not None:
+        assert (
+            await simulation.platform.register(events[sold_out_index], person("Bo", payment="at_door"))
+        ).is_success
 
 
-async def check_all_or_nothing(simulation, events, full):
+async def check_all_or_nothing(simulation, events, sold_out_index):
     statuses = [(await simulation.statuses(event))[0] for event in events]
-    assert [status == "confirmed" for status in statuses] == [full is None] * 3
+    assert [status == "confirmed" for status in statuses] == [sold_out_index is None] * 3
     subjects = [mail["subject"] for _, mail in mails(simulation.platform)]
-    assert subjects[-1].startswith("You are registered" if full is None else "Order cancelled"), subjects
+    assert subjects[-1].startswith("You are registered" if sold_out_index is None else "Order cancelled"), (
+        subjects
+    )
 
 
 @both_rules
 @full_occurrences
-def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(full, rules):
+def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(sold_out_index, rules):
 
     async def unreachable(*_):
         raise Unavailable("the provider is down")
@@ -68,11 +72,13 @@ def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(full, rules
         events, link = await create_held_booking(platform)
         assert provider.pay((await start_online_payment(platform, link))["id"])
         provider.look = provider.close = unreachable
-        await expire_holds(simulation, events, full)
+        await expire_holds(simulation, events, sold_out_index)
         del provider.look, provider.close
         await asyncio.sleep(120)
-        await check_all_or_nothing(simulation, events, full)
-        assert [page.refunded_minor for page in provider.pages.values()] == [0 if full is None else 7500]
+        await check_all_or_nothing(simulation, events, sold_out_index)
+        assert [page.refunded_minor for page in provider.pages.values()] == [
+            0 if sold_out_index is None else 7500
+        ]
 
     simulate(scenario, rules_version=rules)
 
@@ -102,22 +108,22 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
 
 @both_rules
 @full_occurrences
-def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(full, rules):
+def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(sold_out_index, rules):
 
     async def scenario(simulation):
         platform = simulation.platform
         events, link = await create_held_booking(platform)
-        await expire_holds(simulation, events, full)
+        await expire_holds(simulation, events, sold_out_index)
         first = await platform.ledger.registration(platform.signer.read_link(link).registration)
         payments = EventPaymentsClient(platform, events[0])
         await payments.send(f"{payment_reference(first)};75,00")
         await asyncio.sleep(30)
-        await check_all_or_nothing(simulation, events, full)
+        await check_all_or_nothing(simulation, events, sold_out_index)
         occurrences = await platform.service.base.booked_occurrences.occurrences_of(
             await platform.ledger.registration(first.id)
         )
         owed = [statement_of(event, registration).owed_minor for registration, event in occurrences]
-        assert sum(owed) == (0 if full is None else 7500)
+        assert sum(owed) == (0 if sold_out_index is None else 7500)
         assert "€75\r\n" in mails(platform)[-1][1].get_body(("plain",)).get_content()
 
     simulate(scenario, rules_version=rules)

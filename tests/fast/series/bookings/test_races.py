@@ -54,7 +54,7 @@ def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(
         events = await open_dates(simulation.platform, capacities)
         processes = [await simulation.start_process() for _ in range(2)]
 
-        async def party(number):
+        async def book_for_party(number):
             wanted, size, key = (
                 random.sample(events, random.randint(1, 4)),
                 random.randint(1, 2),
@@ -66,19 +66,21 @@ def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(
             await asyncio.sleep(random.random() / 5)
             senders = random.sample(processes, random.randint(1, 2))
             responses = await asyncio.gather(*(book_with_retries(process, body, key) for process in senders))
-            (outcome,) = {(response.status_code, response.json().get("id")) for response in responses}
-            return wanted, size, outcome[0]
+            ((status_code, _),) = {
+                (response.status_code, response.json().get("id")) for response in responses
+            }
+            return wanted, size, status_code
 
-        parties = await asyncio.gather(*map(party, range(10)))
+        parties = await asyncio.gather(*map(book_for_party, range(10)))
         await asyncio.sleep(5)
         taken = dict(zip(events, await simulation.taken(events), strict=True))
         free = {event: capacity - taken[event] for event, capacity in zip(events, capacities, strict=True)}
         for event in events:
             assert taken[event] == sum(
-                size for wanted, size, code in parties if code == 200 and event in wanted
+                size for wanted, size, status_code in parties if status_code == 200 and event in wanted
             )
-        for wanted, size, code in parties:
-            assert code == 200 or (code == 409 and any(free[event] < size for event in wanted))
+        for wanted, size, status_code in parties:
+            assert status_code == 200 or (status_code == 409 and any(free[event] < size for event in wanted))
 
     simulate(scenario, seed)
 
@@ -96,7 +98,7 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
             await book_with_retries(simulation.platform, booking(events, "Cy"), new_idempotency_key())
         ).status_code == 200
         refused = await book(simulation.platform, booking(events), key)
-        assert [fault["fault"][-8:] for fault in refused.json()["errors"]] == ["Sold out"] * 2
+        assert [error["fault"].endswith("Sold out") for error in refused.json()["errors"]] == [True, True]
 
     simulate(scenario)
 

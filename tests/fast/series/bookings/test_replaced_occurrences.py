@@ -35,14 +35,14 @@ async def pay_and_replace_last_date(platform, paid_minor):
     booked = await platform.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
     link = re.findall(r"/r/(\w+)", booked.headers["location"])[0]
     dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
-    first = f"/v1/registrations/{dates[0]['registration']}"
+    first_path = f"/v1/registrations/{dates[0]['registration']}"
 
     async def has_invoice():
-        return (await platform.organizer.get(f"{first}/invoices")).json()["items"]
+        return (await platform.organizer.get(f"{first_path}/invoices")).json()["items"]
 
     await eventually(has_invoice)
-    money = {"amount_minor": paid_minor, "source": "transfer", "reference": "statement 4"}
-    await platform.organizer.post(f"{first}/dates/payments", json=money)
+    payment = {"amount_minor": paid_minor, "source": "transfer", "reference": "statement 4"}
+    await platform.organizer.post(f"{first_path}/dates/payments", json=payment)
     await platform.organizer.put(
         f"/v1/registrations/{dates[-1]['registration']}/refund-account", json=REFUND_ACCOUNT
     )
@@ -50,14 +50,14 @@ async def pay_and_replace_last_date(platform, paid_minor):
     await platform.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
     await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
     await wait_for_series(platform, series)
-    new, last = (await dates_of(platform, series))[-1]["event"], dates[-1]["link"]
+    added_event, last_link = (await dates_of(platform, series))[-1]["event"], dates[-1]["link"]
 
-    async def offered():
-        return f'<option value="{new}"' in (await platform.public.get(f"/r/{last}/date")).text
+    async def is_added_date_offered():
+        return f'<option value="{added_event}"' in (await platform.public.get(f"/r/{last_link}/date")).text
 
-    await eventually(offered)
-    taken = await submit_date_change(platform, last, new)
-    return (await registration(platform, re.findall(r"/r/(\w+)", taken.headers["location"])[0]))["id"]
+    await eventually(is_added_date_offered)
+    rebooked = await submit_date_change(platform, last_link, added_event)
+    return (await registration(platform, re.findall(r"/r/(\w+)", rebooked.headers["location"])[0]))["id"]
 
 
 async def unpaid_amounts_in_february(platform):
@@ -77,12 +77,14 @@ async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still
     to it.
     """
     async with invoicing_platform(rules_version=10) as platform:
-        new = await pay_and_replace_last_date(platform, paid_minor)
-        path = f"/v1/registrations/{new}/invoices"
+        new_id = await pay_and_replace_last_date(platform, paid_minor)
+        path = f"/v1/registrations/{new_id}/invoices"
         invoice_text = text_of_pdf((await platform.organizer.get(f"{path}/1/pdf")).content)
         assert re.findall(r"Please pay (€[\d.]+\d)", invoice_text) == still_due
-        event = (await platform.organizer.get(f"/v1/registrations/{new}")).json()["registration"]["event"]
-        assert [kind for notice_event, kind in await notice_kinds(platform, 3) if notice_event == event] == [
+        event = (await platform.organizer.get(f"/v1/registrations/{new_id}")).json()["registration"]["event"]
+        assert [
+            kind for notice_event, kind in await notice_kinds(platform, partitions=3) if notice_event == event
+        ] == [
             "confirmed",
             "invoice",
         ]
@@ -91,7 +93,7 @@ async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still
 async def test_replacement_date_keeps_the_refund_deadlines_of_the_course():
     """The course has begun, so no refund is promised, and the organizer has to decide about the €25."""
     async with invoicing_platform() as platform:
-        path = f"/v1/registrations/{await pay_and_replace_last_date(platform, 15000)}"
+        path = f"/v1/registrations/{await pay_and_replace_last_date(platform, paid_minor=15000)}"
         await platform.organizer.post(f"{path}/cancel", json={})
         payment = (await platform.organizer.get(path)).json()["registration"]["payment"]
         assert (payment.get("undecided_minor"), payment.get("promised_minor")) == (2500, None)
@@ -100,16 +102,17 @@ async def test_replacement_date_keeps_the_refund_deadlines_of_the_course():
 async def test_replacement_date_keeps_the_refund_account():
     async with invoicing_platform() as platform:
         response = await platform.organizer.get(
-            f"/v1/registrations/{await pay_and_replace_last_date(platform, 15000)}/refund-account"
+            f"/v1/registrations/{await pay_and_replace_last_date(platform, paid_minor=15000)}/refund-account"
         )
         assert REFUND_ACCOUNT["iban"] in response.text
 
 
 async def test_replacement_leaves_the_previous_months_export_unchanged():
     async with invoicing_platform() as platform:
-        await pay_and_replace_last_date(platform, 13500)
+        await pay_and_replace_last_date(platform, paid_minor=13500)
         assert await unpaid_amounts_in_february(platform) == [1500]
-        assert [row[-1] for row in (await sheets_of_month(platform, "2031-02"))[1]] == [135]
+        _, money_movements, *_ = await sheets_of_month(platform, "2031-02")
+        assert [euros for *_, euros in money_movements] == [135]
 
 
 async def test_invoice_is_not_open_when_a_refund_precedes_its_correction_by_a_month_end():
@@ -119,18 +122,20 @@ async def test_invoice_is_not_open_when_a_refund_precedes_its_correction_by_a_mo
         _, ids, _ = await book_course_by_transfer(
             platform, {"returning": True, "refund_steps": TERMS["refund_steps"]}, invoice="true"
         )
-        first, last = (f"/v1/registrations/{registration_id}" for registration_id in (ids[0], ids[-1]))
+        first_path, last_path = (
+            f"/v1/registrations/{registration_id}" for registration_id in (ids[0], ids[-1])
+        )
 
         async def documents():
-            return (await platform.organizer.get(f"{first}/invoices")).json()["items"]
+            return (await platform.organizer.get(f"{first_path}/invoices")).json()["items"]
 
         await eventually(documents)
-        await platform.organizer.post(f"{first}/dates/payments", json={"amount_minor": 15000})
+        await platform.organizer.post(f"{first_path}/dates/payments", json={"amount_minor": 15000})
         advance_clock_to(platform, "2031-02-28T23:59")
-        await platform.organizer.post(f"{last}/cancel", json={})
-        await platform.organizer.post(f"{last}/payments", json={"amount_minor": -2500})
+        await platform.organizer.post(f"{last_path}/cancel", json={})
+        await platform.organizer.post(f"{last_path}/payments", json={"amount_minor": -2500})
         advance_clock_to(platform, "2031-03-01T00:05")
-        await platform.organizer.post(f"{first}/invoices", json={"buyer": ADDRESS})
+        await platform.organizer.post(f"{first_path}/invoices", json={"buyer": ADDRESS})
         assert len(await documents()) == 3
         assert await unpaid_amounts_in_february(platform) == []
 
@@ -140,14 +145,14 @@ async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
     async with invoicing_platform() as platform:
         advance_clock_to(platform, "2031-02-10T12:00")
         _, ids, _ = await book_course_by_transfer(platform, {}, invoice="true")
-        first = f"/v1/registrations/{ids[0]}"
+        first_path = f"/v1/registrations/{ids[0]}"
 
         async def documents():
-            return (await platform.organizer.get(f"{first}/invoices")).json()["items"]
+            return (await platform.organizer.get(f"{first_path}/invoices")).json()["items"]
 
         await eventually(documents)
         advance_clock_to(platform, "2031-03-02T12:00")
-        event = (await platform.organizer.get(first)).json()["registration"]["event"]
+        event = (await platform.organizer.get(first_path)).json()["registration"]["event"]
         await platform.organizer.post(f"/v1/events/{event}/cancel", json={})
         assert await unpaid_amounts_in_february(platform) == [15000]
 

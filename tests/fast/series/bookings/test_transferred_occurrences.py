@@ -33,10 +33,10 @@ async def transfer(platform, ids, index, *, whole):
 
     If `whole` is true, the registration changes its holder. Otherwise the ticket moves to a new registration.
     """
-    seat = (await platform.ledger.registration(ids[index])).seats[0].number
-    body = {"contact": person("Bo")["contact"]} | ({} if whole else {"seat": seat})
+    ticket_number = (await platform.ledger.registration(ids[index])).seats[0].number
+    body = {"contact": person("Bo")["contact"]} | ({} if whole else {"seat": ticket_number})
     assert (await platform.organizer.post(f"/v1/registrations/{ids[index]}/transfer", json=body)).is_success
-    return [*ids[:index], ids[index] if whole else received_id(ids[index], seat), *ids[index + 1 :]]
+    return [*ids[:index], ids[index] if whole else received_id(ids[index], ticket_number), *ids[index + 1 :]]
 
 
 async def payers(platform, ids):
@@ -52,7 +52,7 @@ async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(who
         page_path, ids, payments = await book_course_by_transfer(platform, invoice="true")
         reference, link = (
             reference_on((await platform.public.get(page_path)).text),
-            platform.signer.link(ids[-1], 1),
+            platform.signer.link(ids[-1], holder=1),
         )
         current_ids = await transfer(platform, ids, index, whole=whole)
         page = (await platform.public.get(f"/r/{link}")).text
@@ -83,7 +83,7 @@ async def test_a_mistaken_payment_is_reversed_in_the_transferred_occurrence_too(
     async with invoicing_platform() as platform:
         _, ids, _ = await book_course_by_transfer(platform, invoice="true")
         current_ids, path = (
-            await transfer(platform, ids, 2, whole=False),
+            await transfer(platform, ids, index=2, whole=False),
             f"/v1/registrations/{ids[0]}/dates/payments",
         )
         assert (await platform.organizer.post(path, json={"amount_minor": 15000})).is_success
@@ -98,8 +98,8 @@ async def test_without_an_invoice_the_buyers_reference_pays_for_what_they_kept()
     async with invoicing_platform() as platform:
         page_path, ids, payments = await book_course_by_transfer(platform)
         reference = reference_on((await platform.public.get(page_path)).text)
-        await transfer(platform, ids, 0, whole=True)
-        page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], 1)}")).text
+        await transfer(platform, ids, index=0, whole=True)
+        page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], holder=1)}")).text
         assert sums(page)["To pay"] == "€125.00"
         assert (await payments.send(f"{reference};125,00"))["payments"][0]["result"] == "recorded"
         assert await balances(platform, ids) == [0] + [2500] * 5
@@ -109,13 +109,13 @@ async def test_the_new_holder_pays_only_for_their_own_occurrence():
     """The payment is recorded as the new holder's, and lowers the buyer's amount due."""
     async with invoicing_platform() as platform:
         _, ids, payments = await book_course_by_transfer(platform, invoice="true")
-        await transfer(platform, ids, 0, whole=True)
-        page = (await platform.public.get(f"/r/{platform.signer.link(ids[0], 2)}")).text
+        await transfer(platform, ids, index=0, whole=True)
+        page = (await platform.public.get(f"/r/{platform.signer.link(ids[0], holder=2)}")).text
         assert sums(page) == {"To pay": "€25.00"}
         await payments.send(f"{reference_on(page)};25,00")
         assert await balances(platform, ids) == [2500] + [0] * 5
         assert await payers(platform, ids) == {(await platform.ledger.registration(ids[0])).account.order}
-        page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], 1)}")).text
+        page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], holder=1)}")).text
         assert sums(page)["To pay"] == "€125.00"
 
 
@@ -135,7 +135,7 @@ async def test_one_online_payment_pays_the_whole_invoice(whole, paid_meanwhile):
         buyer = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
         invoice = await platform.organizer.post(f"/v1/registrations/{ids[0]}/invoices", json={"buyer": buyer})
         assert invoice.is_success, invoice.text
-        current_ids = await transfer(platform, ids, 2, whole=whole)
+        current_ids = await transfer(platform, ids, index=2, whole=whole)
         assert "Pay €150 now for 6 dates" in (await platform.public.get(f"/r/{link}")).text
         await platform.public.post(f"/r/{link}/pay", data={"key": new_idempotency_key()})
         payment = (await platform.ledger.registration(ids[0])).payment.opened.id

@@ -53,14 +53,14 @@ async def test_passes_that_race_for_the_last_early_bird_place_all_get_a_place():
     """The pass's page still offers the date afterwards."""
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **EARLY_BIRD)
-        *links, late = [
+        *links, unused_pass_link = [
             await paid_order(platform, sale, f"P{number}", 1, PASS_TICKET_TYPE) for number in range(4)
         ]
         orders = await asyncio.gather(*(book_visit(platform, link, events[1]) for link in links))
-        seats = [order["seats"][0] for order in orders]
-        assert sorted(seat["category"] for seat in seats) == ["early", "early", "std"]
-        assert {seat["price"]["amount_minor"] for seat in seats} == {0}
-        assert events[1] in (await platform.public.get(f"/r/{late}")).text
+        tickets = [order["seats"][0] for order in orders]
+        assert sorted(ticket["category"] for ticket in tickets) == ["early", "early", "std"]
+        assert {ticket["price"]["amount_minor"] for ticket in tickets} == {0}
+        assert events[1] in (await platform.public.get(f"/r/{unused_pass_link}")).text
 
 
 async def test_pass_falls_back_to_the_next_price_step_but_not_to_another_ticket_type():
@@ -88,17 +88,17 @@ async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none
     """
     async with running_platform() as platform:
         code = {"code": "MEMBER", "categories": ["member"], "locks": True, "discount": {"percent": 100}}
-        categories = [ticket_type("member", 2000), ticket_type("std", 4000)]
-        series, sale, events = await create_pass_sale(platform, categories=categories, access_codes=[code])
-        for ticket in "member", "std":
+        ticket_types = [ticket_type("member", 2000), ticket_type("std", 4000)]
+        series, sale, events = await create_pass_sale(platform, categories=ticket_types, access_codes=[code])
+        for covered_type in "member", "std":
             offered = await platform.organizer.post(
-                f"/v1/series/{series}/cards", json=OFFER | {"ticket": ticket}
+                f"/v1/series/{series}/cards", json=OFFER | {"ticket": covered_type}
             )
-        *locked, unlocked = [offer["category"] for offer in accepted(offered)["offers"]]
-        await paid_order(platform, sale, "Bo", 1, unlocked)
-        for category in locked:
-            assert "access_code_required" in (await platform.register(sale, person(category=category))).text
-            link = await paid_order(platform, sale, "Ada", 1, category, access_code="member")
+        *locked_pass_types, unlocked_pass_type = [offer["category"] for offer in accepted(offered)["offers"]]
+        await paid_order(platform, sale, "Bo", 1, unlocked_pass_type)
+        for pass_type in locked_pass_types:
+            assert "access_code_required" in (await platform.register(sale, person(category=pass_type))).text
+            link = await paid_order(platform, sale, "Ada", 1, pass_type, access_code="member")
             assert (await registration(platform, link))["payment"]["total_minor"] == 3000
             assert (await book_visit(platform, link, events[1]))["status"] == "confirmed"
 
@@ -110,7 +110,7 @@ async def test_pass_sale_requires_an_access_code_only_while_the_dates_do():
         link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
 
         async def set_codes(*codes):
-            await change_later_dates(platform, series, 0, access_codes=codes)
+            await change_later_dates(platform, series, index=0, access_codes=codes)
 
         await set_codes({"code": "MEMBER"})
         assert (
@@ -122,10 +122,10 @@ async def test_pass_sale_requires_an_access_code_only_while_the_dates_do():
         await paid_order(platform, sale, "Cy", 1, PASS_TICKET_TYPE)
 
 
-@pytest.mark.parametrize("rules", [12, NEWEST_RULES])
-async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules):
+@pytest.mark.parametrize("rules_version", [12, NEWEST_RULES])
+async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules_version):
     """An unknown time costs no visit."""
-    async with running_platform(rules_version=rules) as platform:
+    async with running_platform(rules_version=rules_version) as platform:
         _, sale, events = await create_pass_sale(platform, **TIMED_ENTRY)
         link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         assert (
@@ -135,7 +135,7 @@ async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules):
         order = await book_visit(
             platform, link, events[1], slot="entry/2", timed_addons=[{"category": "tour", "slot": "tour/3"}]
         )
-        assert [seat["slot"] for seat in order["seats"]] == ["entry/2", "tour/3"]
+        assert [ticket["slot"] for ticket in order["seats"]] == ["entry/2", "tour/3"]
         assert "19:30" in (await platform.public.get(f"/r/{link}")).text
         assert accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["left"] == 2
 
@@ -143,12 +143,12 @@ async def test_a_visit_gets_the_chosen_entry_time_and_appointment(rules):
 async def test_a_visit_gets_the_chosen_seat_and_pays_for_its_extra():
     """An unknown seat is reported by its field."""
     async with running_platform() as platform:
-        categories = [
+        ticket_types = [
             ticket_type("std", 4000),
             ticket_type("wine", 500, ["bar"], addon_to=[]),
         ]
         pools = [{"key": "main", "capacity": 24}, {"key": "bar", "capacity": 9}]
-        _, sale, events = await create_pass_sale(platform, pools=pools, categories=categories, **THEATRE)
+        _, sale, events = await create_pass_sale(platform, pools=pools, categories=ticket_types, **THEATRE)
         link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
         refused = await post_as_holder(platform, link, "visits", event=events[1], spot="Stalls/Z/1")
         assert [error["field"] for error in refused.json()["errors"]] == ["/spot"]
@@ -181,8 +181,8 @@ async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(cha
             response = await platform.public.post(path, data=form | {"s0.category": "std"} | choices)
         assert response.status_code == 303
         (booked,) = accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["items"]
-        seats = (await registration(platform, booked["link"]))["seats"]
-        assert [seat[name] for seat in seats for name in ("slot", "spot") if seat.get(name)] == [
+        tickets = (await registration(platform, booked["link"]))["seats"]
+        assert [ticket[name] for ticket in tickets for name in ("slot", "spot") if ticket.get(name)] == [
             *choices.values()
         ]
 
@@ -200,8 +200,8 @@ async def test_visit_copies_only_the_answers_that_are_valid_for_its_date():
             events[1],
             form={"version": 2, "questions": [diet, size | {"choices": {"l": "L", "m": "M"}}]},
         )
-        ticket = accepted(await book(platform, link, events[1]))["link"]
-        assert accepted(await platform.public.get(f"/v1/registrations/{ticket}"))["answers"] == {
+        visit_link = accepted(await book(platform, link, events[1]))["link"]
+        assert accepted(await platform.public.get(f"/v1/registrations/{visit_link}"))["answers"] == {
             "diet": "vegan"
         }
 
@@ -212,8 +212,8 @@ async def test_a_visit_asks_the_questions_of_its_ticket_type():
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, form={"questions": [level]})
         link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
-        ticket = accepted(await book(platform, link, events[1]))["link"]
-        view = accepted(await platform.public.get(f"/v1/registrations/{ticket}"))
+        visit_link = accepted(await book(platform, link, events[1]))["link"]
+        view = accepted(await platform.public.get(f"/v1/registrations/{visit_link}"))
         assert view["missing_answers"] == [{"question": "level", "seat": 1}]
 
 
@@ -236,14 +236,16 @@ async def test_a_pass_books_a_price_step_that_was_taken_off_sale():
 async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
     """Each date has 50 seats and three entry times for one person. A full date is not offered."""
     async with running_platform() as platform:
-        categories = [ticket_type("std", 4000), *[ticket_type("flex", 5000)] * has_untimed_ticket]
+        ticket_types = [ticket_type("std", 4000), *[ticket_type("flex", 5000)] * has_untimed_ticket]
         series, sale, events = await create_pass_sale(
-            platform, categories=categories, programme=[item("entry", "19:00", "std")]
+            platform, categories=ticket_types, programme=[item("entry", "19:00", "std")]
         )
-        link, other = [await paid_order(platform, sale, name, 1, PASS_TICKET_TYPE) for name in ("Ada", "Bo")]
+        ada_link, bo_link = [
+            await paid_order(platform, sale, name, 1, PASS_TICKET_TYPE) for name in ("Ada", "Bo")
+        ]
         for number in 1, 2, 3:
-            await book_visit(platform, other, events[1], slot=f"entry/{number}")
-        page = (await platform.public.get(f"/r/{link}")).text
+            await book_visit(platform, bo_link, events[1], slot=f"entry/{number}")
+        page = (await platform.public.get(f"/r/{ada_link}")).text
         assert words_on(page).count("19:00 3 left") == 5
         assert events[1] not in page
         dates = accepted(await platform.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]

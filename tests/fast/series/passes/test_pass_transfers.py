@@ -37,11 +37,11 @@ async def transfer(platform, ref, name="Bob", *, whole=False):
     """
     client = platform.public if ref.startswith("r1") else platform.organizer
     before = (await client.get(f"/v1/registrations/{ref}")).json()["registration"]
-    seat = before["seats"][0]["number"]
-    body = {"contact": person(name)["contact"]} | ({} if whole else {"seat": seat})
+    ticket_number = before["seats"][0]["number"]
+    body = {"contact": person(name)["contact"]} | ({} if whole else {"seat": ticket_number})
     response = await platform.organizer.post(f"/v1/registrations/{before['id']}/transfer", json=body)
     assert response.is_success, response.text
-    return before["id"] if whole else received_id(before["id"], seat)
+    return before["id"] if whole else received_id(before["id"], ticket_number)
 
 
 async def rebook(platform, link, event):
@@ -49,26 +49,26 @@ async def rebook(platform, link, event):
     return await platform.public.post(path, json={"event": event}, headers=headers)
 
 
-@pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
-    async with running_platform(rules_version=rules) as platform:
+@pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
+async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules_version):
+    async with running_platform(rules_version=rules_version) as platform:
         link, visit_link, _ = await buy_pass_and_book_visit(platform)
-        ticket = await transfer(platform, await transfer(platform, visit_link), "Cy")
+        recipient_id = await transfer(platform, await transfer(platform, visit_link), "Cy")
         assert (await post_as_holder(platform, link, "withdraw")).is_success
-        await wait_for_status(platform, ticket, "cancelled")
+        await wait_for_status(platform, recipient_id, "cancelled")
 
 
 @pytest.mark.parametrize("whole", [False, True])
-@pytest.mark.parametrize("rules", [11, NEWEST_RULES])
-async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules, whole):
-    async with running_platform(rules_version=rules) as platform:
+@pytest.mark.parametrize("rules_version", [11, NEWEST_RULES])
+async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules_version, whole):
+    async with running_platform(rules_version=rules_version) as platform:
         link, visit_link, _ = await buy_pass_and_book_visit(platform)
-        left = (await registration(platform, link))["card"]["left"]
-        ticket = await transfer(platform, visit_link, whole=whole)
-        assert (await platform.organizer.post(f"/v1/registrations/{ticket}/cancel", json={})).is_success
+        visits_left = (await registration(platform, link))["card"]["left"]
+        recipient_id = await transfer(platform, visit_link, whole=whole)
+        assert (await platform.organizer.post(f"/v1/registrations/{recipient_id}/cancel", json={})).is_success
 
         async def is_returned():
-            return (await registration(platform, link))["card"]["left"] == left + 1
+            return (await registration(platform, link))["card"]["left"] == visits_left + 1
 
         await eventually(is_returned)
 
@@ -130,13 +130,13 @@ async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_oth
 async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits():
     async with running_platform() as platform:
         link, visit_link, _ = await buy_pass_and_book_visit(platform)
-        ticket = (await registration(platform, visit_link))["id"]
+        visit_id = (await registration(platform, visit_link))["id"]
         assert (
             await post_as_holder(
                 platform, await link_of(platform, await transfer(platform, link)), "withdraw"
             )
         ).is_success
-        await wait_for_status(platform, ticket, "cancelled")
+        await wait_for_status(platform, visit_id, "cancelled")
 
 
 @pytest.mark.parametrize("whole", [False, True])
@@ -146,14 +146,16 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
         link, visit_link, events = await buy_pass_and_book_visit(platform)
         promises = ("To keep the visit", "returns to your pass", "on your pass.")
 
-        async def promised(ticket):
-            page = " ".join([await read(platform, f"/r/{ticket}{path}") for path in ("", "/cancel", "/date")])
+        async def promises_shown(ticket_link):
+            page = " ".join(
+                [await read(platform, f"/r/{ticket_link}{path}") for path in ("", "/cancel", "/date")]
+            )
             return [promise for promise in promises if promise in page]
 
-        assert await promised(visit_link)
+        assert await promises_shown(visit_link)
         bob_link = await link_of(platform, await transfer(platform, link, whole=whole))
-        assert not await promised(visit_link)
-        assert await promised((await book(platform, bob_link, events[1])).json()["link"])
+        assert not await promises_shown(visit_link)
+        assert await promises_shown((await book(platform, bob_link, events[1])).json()["link"])
         series = (await platform.ledger.event(events[0])).event.spec.series.id
         change = {"event": events[0], "what": "cancel"}
         assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success

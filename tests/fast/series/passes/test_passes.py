@@ -46,8 +46,13 @@ async def test_booking_a_date_uses_one_visit_and_is_idempotent():
         visit_pass = (await platform.public.get(f"/v1/registrations/{link}/visits")).json()
         assert (visit_pass["visits"], visit_pass["used"], visit_pass["left"]) == (3, 2, 1)
         assert [item["event"] for item in visit_pass["items"]] == [second, first]
-        numbers = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()
-        assert (numbers["sold"], numbers["visits"], numbers["used"], numbers["left"]) == (1, 3, 2, 1)
+        statistics = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()
+        assert (statistics["sold"], statistics["visits"], statistics["used"], statistics["left"]) == (
+            1,
+            3,
+            2,
+            1,
+        )
 
 
 async def test_a_full_date_costs_no_visit():
@@ -99,16 +104,16 @@ async def test_visit_is_restored_when_its_ticket_or_date_is_cancelled():
         assert (await book(platform, link, second)).status_code == 200
         assert (await post_as_holder(platform, created["link"], "cancel")).status_code == 200
 
-        async def one_is_back():
+        async def one_visit_is_restored():
             return await visits_left(platform, link) == 2
 
-        await eventually(one_is_back)
+        await eventually(one_visit_is_restored)
         await platform.organizer.post(f"/v1/events/{second}/cancel")
 
-        async def both_are_back():
+        async def both_visits_are_restored():
             return await visits_left(platform, link) == 3
 
-        await eventually(both_are_back)
+        await eventually(both_visits_are_restored)
 
 
 async def test_cancel_page_says_whether_the_visit_will_be_restored():
@@ -118,23 +123,25 @@ async def test_cancel_page_says_whether_the_visit_will_be_restored():
     """
     soon = datetime.now(UTC) + timedelta(hours=30)
     times = {"starts_at": f"{soon:%Y-%m-%dT%H:00}", "ends_at": f"{soon + timedelta(hours=2):%Y-%m-%dT%H:00}"}
-    rule = {"returning": True, "refund_steps": [{"hours": 48, "percent": 100}]}
+    refund_terms = {"returning": True, "refund_steps": [{"hours": 48, "percent": 100}]}
     async with running_platform() as platform:
-        event = await platform.open_event(slug="pottery", time_zone="UTC", **times, **(AT_DOOR | rule))
+        event = await platform.open_event(
+            slug="pottery", time_zone="UTC", **times, **(AT_DOOR | refund_terms)
+        )
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
         sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
         link, notices = await buy_pass(platform, sale, begin=True), []
-        for item in await dates_of(platform, series):
-            created = (await book(platform, link, item["event"])).json()
+        for date in await dates_of(platform, series):
+            created = (await book(platform, link, date["event"])).json()
             page = await read(platform, f"/r/{created['link']}/cancel")
             notices.append(("To keep the visit" in page, "too late to get the visit back" in page))
             await post_as_holder(platform, created["link"], "cancel")
         assert notices == [(False, True), (True, False)]
 
-        async def one_is_back():
+        async def one_visit_is_restored():
             return await visits_left(platform, link) == 2
 
-        await eventually(one_is_back)
+        await eventually(one_visit_is_restored)
 
 
 async def test_visit_interrupted_between_deduction_and_seat_request_is_recovered():
@@ -154,7 +161,7 @@ async def test_visit_interrupted_between_deduction_and_seat_request_is_recovered
             await book(platform, link, date)
         visits._request_seat = request_seat
         assert await visits_left(platform, link) == 2
-        (record,) = await visits.records.page("acme", 10)
+        (record,) = await visits.records.page("acme", limit=10)
         await visits.records.change(record, record.value, due_ms=platform.clock.now_ms())
 
         async def is_booked():
@@ -195,15 +202,15 @@ async def test_withdrawal_cancels_future_visits_and_refunds_the_pass():
         link = await buy_pass(platform, sale)
         assert (await book(platform, link, date)).status_code == 200
         notices_before = await notices_of(platform)
-        ended = await post_as_holder(platform, link, "withdraw")
-        assert ended.status_code == 200, ended.text
-        view = ended.json()["registration"]
+        withdrawn = await post_as_holder(platform, link, "withdraw")
+        assert withdrawn.status_code == 200, withdrawn.text
+        view = withdrawn.json()["registration"]
         assert (view["status"], view["payment"]["due_minor"]) == ("cancelled", -3000)
 
-        async def free():
+        async def is_seat_free():
             return (await platform.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 0
 
-        await eventually(free)
+        await eventually(is_seat_free)
         assert await notices_of(platform) - notices_before == {NoticeKind.WITHDRAWN: 1}
         assert (await book(platform, link, date)).json()["type"].endswith("not_active")
 
@@ -351,24 +358,24 @@ async def test_pass_page_paginates_the_dates():
         )
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=11")
         sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        address, pages = f"/r/{await buy_pass(platform, sale)}?lang=en", []
+        path, pages = f"/r/{await buy_pass(platform, sale)}?lang=en", []
         for _ in range(2):
-            page = (await platform.public.get(address)).text
+            page = (await platform.public.get(path)).text
             pages.append(re.findall(r'name="event" value="(evt_\w+)"', page))
-            later = re.search(r'href="([^"]+)">Later dates<', page)
-            address = unescape(later[1]) if later else ""
+            next_page_link = re.search(r'href="([^"]+)">Later dates<', page)
+            path = unescape(next_page_link[1]) if next_page_link else ""
         dates = [item["event"] for item in await dates_of(platform, series)]
-        assert (pages, address) == ([dates[:8], dates[8:]], "")
+        assert (pages, path) == ([dates[:8], dates[8:]], "")
 
 
 async def test_pass_shows_availability_only_for_its_ticket_type():
     pools = [{"key": "few", "capacity": 1}, {"key": "many", "capacity": 14}]
-    tickets = [
+    ticket_types = [
         {"key": "reduced", "title": "Reduced", "pools": ["few"]},
         {"key": "regular", "title": "Regular", "pools": ["many"]},
     ]
     async with running_platform() as platform:
-        series, sale = await create_pass_sale(platform, pools=pools, categories=tickets)
+        series, sale = await create_pass_sale(platform, pools=pools, categories=ticket_types)
         for path in (f"acme/{series}", sale):
             assert "Reduced: any dates" in (await platform.public.get(f"/e/{path}?lang=en")).text, path
         link, first = await buy_pass(platform, sale), (await dates_of(platform, series))[0]["event"]
@@ -390,9 +397,9 @@ async def test_pass_invoice_shows_the_validity_period():
         [invoice] = (await request_invoice(platform, link))["items"]
         until = (await platform.public.get(f"/v1/registrations/{link}/visits")).json()["valid_until"]
         pdf = await platform.public.get(f"/v1/registrations/{link}/invoices/{invoice['id']}/pdf")
-        last = datetime.fromisoformat(until) - timedelta(minutes=1)
+        last_valid_minute = datetime.fromisoformat(until) - timedelta(minutes=1)
         text = " ".join(text_of_pdf(pdf.content).split())
-        assert f"– {last.astimezone(ZoneInfo('Europe/Berlin')):%-d %B %Y}" in text, text
+        assert f"– {last_valid_minute.astimezone(ZoneInfo('Europe/Berlin')):%-d %B %Y}" in text, text
         assert len((await request_invoice(platform, link))["items"]) == 1, "the invoice needs no correction"
 
 
@@ -405,13 +412,13 @@ async def test_pay_at_door_invoice_for_a_pass_names_no_day():
             link = (
                 await platform.register(sale, person("Ada", category="visits-3") | invoice_fields)
             ).json()["link"]
-            listed = f"/v1/registrations/{link}/invoices"
+            invoices_path = f"/v1/registrations/{link}/invoices"
             view = (
-                (await platform.public.get(listed)).json()
+                (await platform.public.get(invoices_path)).json()
                 if invoice_fields
                 else await request_invoice(platform, link)
             )
-            pdf = await platform.public.get(f"{listed}/{view['items'][0]['id']}/pdf")
+            pdf = await platform.public.get(f"{invoices_path}/{view['items'][0]['id']}/pdf")
             assert "Please pay €30.00 at the entrance." in " ".join(text_of_pdf(pdf.content).split())
 
 

@@ -68,21 +68,28 @@ async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query
     assert counts[0] == counts[1] == counts[2] < counts[3] < counts[4]
 
 
-@pytest.mark.parametrize("edge", ["opens_at", "closes_at"])
-async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
+@pytest.mark.parametrize("window_field", ["opens_at", "closes_at"])
+async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(window_field):
     """The proxy lifetime (`s-maxage`) is normally 3 s.
 
     It drops to 1 and 0 as the change approaches, allowing one second for rounding, and is 3 again afterwards.
     """
     async with running_platform() as platform:
-        at_s = platform.clock.now_ms() // 1000 + 3600
-        event = await platform.open_event(windows=[{edge: f"{datetime.fromtimestamp(at_s, UTC):%FT%TZ}"}])
+        change_s = platform.clock.now_ms() // 1000 + 3600
+        event = await platform.open_event(
+            windows=[{window_field: f"{datetime.fromtimestamp(change_s, UTC):%FT%TZ}"}]
+        )
         for path in (f"/e/{event}", "/e/acme"):
             pages = []
             for before_ms in (60_000, 2_500, 900, 0):
-                wall_clock.freeze(at_s * 1000 - before_ms)
+                wall_clock.freeze(change_s * 1000 - before_ms)
                 pages.append(await platform.public.get(path))
-            assert [page.headers["cache-control"].rpartition("=")[2] for page in pages] == list("3103")
+            assert [page.headers["cache-control"].rpartition("=")[2] for page in pages] == [
+                "3",
+                "1",
+                "0",
+                "3",
+            ]
             assert pages[2].text != pages[3].text
 
 

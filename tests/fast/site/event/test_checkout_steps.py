@@ -82,7 +82,7 @@ async def test_form_values_survive_going_back_entering_codes_and_switching_langu
             **CONFERENCE, form={"version": 1, "questions": [size]}, access_codes=[code]
         )
 
-        async def press(fields, language="en", **overrides):
+        async def submit(fields, language="en", **overrides):
             return Outline(
                 (await platform.public.post(f"/e/{event}?lang={language}", data=fields | overrides)).text
             )
@@ -90,12 +90,12 @@ async def test_form_values_survive_going_back_entering_codes_and_switching_langu
         form = Outline(await details(platform, event, "n.conf=2&n.eat=1")).values
         typed = ADA | {"s1.q.size": "L", "s1.a.eat": "eat", "key": form["key"]}
         del form["s0.a.eat"]
-        tickets = await press(form | typed, redraw="tickets")
+        tickets = await submit(form | typed, redraw="tickets")
         assert (tickets.values["n.conf"], tickets.values["n.eat"]) == ("2", "1")
-        tickets = await press(tickets.values, step="details", new_code="wrong")
-        tickets = await press(tickets.values, step="details", new_code="half")
-        tickets = await press(tickets.values, "de")
-        form = (await press(tickets.values | {"n.day": "1"}, step="details")).values
+        tickets = await submit(tickets.values, step="details", new_code="wrong")
+        tickets = await submit(tickets.values, step="details", new_code="half")
+        tickets = await submit(tickets.values, "de")
+        form = (await submit(tickets.values | {"n.day": "1"}, step="details")).values
         assert form.items() >= (typed | {"s2.category": "day", "total": "12500", "code": "half"}).items()
         assert "s0.a.eat" not in form and await registrations(platform, event) == []
 
@@ -142,17 +142,21 @@ async def test_only_an_order_payable_online_redirects_to_the_payment():
         event = await platform.open_event(payment={"online": {}, "at_door": True})
         form = Outline(await details(platform, event)).values | ADA
         location = (await platform.public.post(f"/e/{event}", data=form)).headers["location"]
-        direct = [await platform.public.get(location.removesuffix("&form=1")) for _ in range(2)]
-        (provider,) = {response.headers["location"] for response in direct}
-        assert "/practice-payments/" in provider and cookie_name(event) in direct[0].cookies
-        assert f'content="0;url={provider}"' in await fetch_html(platform, location)
+        redirects = [await platform.public.get(location.removesuffix("&form=1")) for _ in range(2)]
+        (provider_url,) = {response.headers["location"] for response in redirects}
+        assert "/practice-payments/" in provider_url and cookie_name(event) in redirects[0].cookies
+        assert f'content="0;url={provider_url}"' in await fetch_html(platform, location)
         platform.public.cookies.clear()
         at_door = form | {"key": new_idempotency_key(), "email": "bob@example.org", "payment": "at_door"}
         assert (
             (await platform.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
         )
-        waiting = (await platform.register(event, person("Eve", 2))).json()["link"]
-        assert (await platform.public.get(f"/r/{waiting}/checkout")).headers["location"].endswith("register")
+        waitlisted_link = (await platform.register(event, person("Eve", 2))).json()["link"]
+        assert (
+            (await platform.public.get(f"/r/{waitlisted_link}/checkout"))
+            .headers["location"]
+            .endswith("register")
+        )
 
 
 async def test_waiting_page_redirects_to_the_payment_once_decided():
@@ -177,8 +181,8 @@ async def test_only_a_ticket_without_an_alternative_is_preselected():
         for query in "code=half", "n.std=0&n.vip=0&new_code=half":
             values = Outline(await fetch_html(platform, f"/e/{event}?{query}")).values
             assert (values["n.std"], values["n.vip"]) == ("0", "1")
-        one_each = await platform.open_event(seats_per_registration=1)
-        assert "s0.category" not in Outline(await fetch_html(platform, f"/e/{one_each}")).values
+        single_ticket_event = await platform.open_event(seats_per_registration=1)
+        assert "s0.category" not in Outline(await fetch_html(platform, f"/e/{single_ticket_event}")).values
 
 
 async def test_attendee_name_fields_are_visible_without_expanding_anything():

@@ -44,20 +44,20 @@ async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
 
 
 @pytest.mark.parametrize(
-    ("typed", "code", "paid"),
+    ("typed", "code", "charged_minor"),
     [("12.5", "", 1250), ("12,50", "", 1250), ("€ 12,-", "", 1200), ("", "", 2500), ("40", "half", 2000)],
 )
-async def test_entered_or_suggested_price_is_charged_less_any_discount(typed, code, paid):
+async def test_entered_or_suggested_price_is_charged_less_any_discount(typed, code, charged_minor):
     async with running_platform() as platform:
         event = await platform.open_event(**EVENING)
         fields = {"s0.price.conf": typed, "code": code}
         assert (
             total((await submit_order_form(platform, event, redraw="total", **fields)).text)
-            == f"€{paid / 100:.2f}"
+            == f"€{charged_minor / 100:.2f}"
         )
         assert (await submit_order_form(platform, event, **fields)).status_code == 303
         (order,) = await registrations(platform, event)
-        assert [seat["price"]["amount_minor"] for seat in order["seats"]] == [paid]
+        assert [ticket["price"]["amount_minor"] for ticket in order["seats"]] == [charged_minor]
 
 
 async def test_invalid_or_too_low_price_shows_a_field_error_and_keeps_the_input():
@@ -88,17 +88,19 @@ async def test_invalid_price_shows_no_total(typed):
 async def test_api_charges_the_suggested_price_unless_one_is_given():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENING)
-        usual = (await platform.register(event, person(category="conf"))).json()["registration"]
-        assert usual["payment"]["total_minor"] == 2500
-        seats = [{"category": "conf", "price_minor": 7000}, {"category": "fix"}]
-        custom = (await platform.register(event, person("Eve") | {"seats": seats})).json()["registration"]
-        assert [seat["price"]["amount_minor"] for seat in custom["seats"]] == [7000, 9000]
+        suggested = (await platform.register(event, person(category="conf"))).json()["registration"]
+        assert suggested["payment"]["total_minor"] == 2500
+        tickets = [{"category": "conf", "price_minor": 7000}, {"category": "fix"}]
+        custom = (await platform.register(event, person("Eve") | {"seats": tickets})).json()["registration"]
+        assert [ticket["price"]["amount_minor"] for ticket in custom["seats"]] == [7000, 9000]
         await platform.organizer.patch(
             f"/v1/events/{event}",
             json={"categories": [PAY_WHAT_YOU_LIKE | {"minimum_minor": 2000}, FIXED_PRICE]},
         )
-        read = (await platform.organizer.get(f"/v1/registrations/{custom['id']}")).json()["registration"]
-        assert read["payment"]["total_minor"] == 16000
+        after_minimum_raised = (await platform.organizer.get(f"/v1/registrations/{custom['id']}")).json()[
+            "registration"
+        ]
+        assert after_minimum_raised["payment"]["total_minor"] == 16000
 
 
 async def test_chosen_prices_are_refused_until_the_rules_are_upgraded():

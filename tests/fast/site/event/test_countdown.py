@@ -50,7 +50,7 @@ async def test_a_page_without_tickets_reloads_in_time_without_javascript(left_s)
 
 async def test_page_with_a_fillable_form_counts_down_without_reloading():
     async with running_platform() as platform:
-        event = await platform.open_event(windows=[{"opens_at": timestamp_in(platform, 3600)}])
+        event = await platform.open_event(windows=[{"opens_at": timestamp_in(platform, seconds=3600)}])
         page = (await platform.public.get(f"/e/{event}")).text
         assert "countdown.js" in page
         assert "data-fetches" not in page

@@ -98,11 +98,11 @@ async def test_irrelevant_event_changes_do_not_interrupt_an_order():
     async with running_platform() as platform:
         event = await platform.open_event()
         form_data = await filled_form(platform, event)
-        categories = [
+        ticket_types = [
             TICKET,
             {"key": "vip", "title": "VIP", "price": {"amount_minor": 1, "currency": "EUR"}},
         ]
-        change = {"pools": [{"key": "main", "capacity": 9}], "categories": categories}
+        change = {"pools": [{"key": "main", "capacity": 9}], "categories": ticket_types}
         assert (await platform.organizer.patch(f"/v1/events/{event}", json=change)).status_code == 200
         assert (await platform.public.post(f"/e/{event}{GERMAN}", data=form_data)).status_code == 303
 
@@ -112,8 +112,8 @@ async def test_resubmitted_form_returns_the_same_registration_after_a_price_rise
         event = await platform.open_event()
         form_data = await filled_form(platform, event)
         first = await platform.public.post(f"/e/{event}", data=form_data)
-        categories = [{"key": "std", "price": {"amount_minor": 9900, "currency": "EUR"}}, {"key": "vip"}]
-        await platform.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
+        ticket_types = [{"key": "std", "price": {"amount_minor": 9900, "currency": "EUR"}}, {"key": "vip"}]
+        await platform.organizer.patch(f"/v1/events/{event}", json={"categories": ticket_types})
         again = await platform.public.post(f"/e/{event}", data=form_data)
         assert again.headers["location"] == first.headers["location"]
         assert await registration_count(platform, event) == 1
@@ -133,17 +133,19 @@ async def test_registration_with_a_stale_event_etag_returns_412():
 
 
 @pytest.mark.parametrize(
-    ("allowed", "capacity", "offered"), [(25, 90, 25), (50, 90, 50), (25, 7, 7), (1, 90, 1)]
+    ("order_maximum", "capacity", "offered_count"), [(25, 90, 25), (50, 90, 50), (25, 7, 7), (1, 90, 1)]
 )
-async def test_ticket_count_is_limited_by_the_order_maximum_and_capacity(allowed, capacity, offered):
+async def test_ticket_count_is_limited_by_the_order_maximum_and_capacity(
+    order_maximum, capacity, offered_count
+):
     async with running_platform() as platform:
         event = await platform.open_event(
-            pools=[{"key": "main", "capacity": capacity}], seats_per_registration=allowed, waitlist=None
+            pools=[{"key": "main", "capacity": capacity}], seats_per_registration=order_maximum, waitlist=None
         )
-        assert Outline(await details(platform, event, "seats=50")).hidden["seats"] == str(offered)
+        assert Outline(await details(platform, event, "seats=50")).hidden["seats"] == str(offered_count)
         page = (await platform.public.get(f"/e/{event}")).text
         (field,) = re.findall(r'<input [^>]*(?:name="n\.std"|id="ticket\.std")[^>]*>', page)
-        assert (f'max="{offered}"' if offered > 1 else 'type="radio"') in field
+        assert (f'max="{offered_count}"' if offered_count > 1 else 'type="radio"') in field
 
 
 async def test_attendee_fields_appear_only_if_the_event_asks_for_them():
@@ -184,11 +186,14 @@ async def test_changing_ticket_counts_keeps_the_answers_of_other_tickets():
         ):
             form_data = typed | {"redraw": "total", "n.std": counts[0], "n.vip": counts[1]}
             page = (await platform.public.post(f"/e/{event}", data=form_data)).text
-            categories = re.findall(r'name="s\d\.category" value="(\w*)"', page)
+            ticket_types = re.findall(r'name="s\d\.category" value="(\w*)"', page)
             sizes = re.findall(r'name="s\d\.q\.size"[^>]* value="(\w*)"', page)
-            assert [" ".join(pair) for pair in zip(categories, sizes, strict=True)] == expected
-        nothing = await filled_form(platform, event, **{"n.std": "0", "n.vip": "0"})
-        assert "Please choose a ticket." in (await platform.public.post(f"/e/{event}", data=nothing)).text
+            assert [" ".join(pair) for pair in zip(ticket_types, sizes, strict=True)] == expected
+        empty_selection = await filled_form(platform, event, **{"n.std": "0", "n.vip": "0"})
+        assert (
+            "Please choose a ticket."
+            in (await platform.public.post(f"/e/{event}", data=empty_selection)).text
+        )
         assert await registration_count(platform, event) == 0
 
 
@@ -202,15 +207,15 @@ async def test_copy_button_copies_answers_to_another_ticket():
 
 
 async def test_copy_button_copies_only_free_addons():
-    priced = {"amount_minor": 2000, "currency": "EUR"}
-    categories = [
+    price = {"amount_minor": 2000, "currency": "EUR"}
+    ticket_types = [
         {"key": "std"},
-        {"key": "dinner", "addon_to": [], "price": priced},
+        {"key": "dinner", "addon_to": [], "price": price},
         {"key": "tour", "addon_to": []},
-        {"key": "rust", "addon_to": [], "price": priced},
+        {"key": "rust", "addon_to": [], "price": price},
     ]
     async with running_platform() as platform:
-        event = await platform.open_event(payment={"at_door": True}, categories=categories)
+        event = await platform.open_event(payment={"at_door": True}, categories=ticket_types)
         typed = {"n.std": "2", "s0.category": "std", "s1.category": "std", "s1.a.rust": "rust"}
         typed |= {"s0.a.dinner": "dinner", "s0.a.tour": "tour"}
         page = await platform.public.post(f"/e/{event}", data=typed | {"redraw": "s1.same"})
@@ -247,16 +252,21 @@ async def test_tickets_added_at_submit_show_their_questions_first():
     async with running_platform() as platform:
         diet = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
         event = await platform.open_event(form={"version": 1, "questions": [diet]})
-        two = {"n.std": "1", "n.vip": "1", "s0.q.diet": "vegan"}
-        page = await platform.public.post(f"/e/{event}", data=await filled_form(platform, event, **two))
+        two_tickets = {"n.std": "1", "n.vip": "1", "s0.q.diet": "vegan"}
+        page = await platform.public.post(
+            f"/e/{event}", data=await filled_form(platform, event, **two_tickets)
+        )
         assert page.status_code == 200
         assert "please add the details for the other tickets" in page.text
         assert page.text.count('class="card stack seat"') == 2
-        simple = await platform.open_event(categories=[{"key": "std"}])
+        event_without_questions = await platform.open_event(categories=[{"key": "std"}])
         response = await platform.public.post(
-            f"/e/{simple}", data=await filled_form(platform, simple, **{"n.std": "2"})
+            f"/e/{event_without_questions}",
+            data=await filled_form(platform, event_without_questions, **{"n.std": "2"}),
         )
-        (row,) = (await platform.organizer.get(f"/v1/events/{simple}/registrations")).json()["items"]
+        (row,) = (await platform.organizer.get(f"/v1/events/{event_without_questions}/registrations")).json()[
+            "items"
+        ]
         assert (response.status_code, len(row["seats"])) == (303, 2)
 
 
@@ -365,8 +375,11 @@ def contrast(first: str, second: str) -> float:
     """Return the contrast of two colours (WCAG 2.2)."""
 
     def luminance(colour: str) -> float:
-        parts = [int(colour[at : at + 2], 16) / 255 for at in (1, 3, 5)]
-        linear = [part / 12.92 if part <= 0.04045 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
+        channels = [int(colour[offset : offset + 2], 16) / 255 for offset in (1, 3, 5)]
+        linear = [
+            channel / 12.92 if channel <= 0.04045 else ((channel + 0.055) / 1.055) ** 2.4
+            for channel in channels
+        ]
         return 0.2126 * linear[0] + 0.7152 * linear[1] + 0.0722 * linear[2]
 
     dark, light = sorted((luminance(first), luminance(second)))
@@ -380,11 +393,13 @@ async def test_text_colours_meet_wcag_contrast_in_light_and_dark_mode():
     async with running_platform() as platform:
         style = (await platform.public.get("/assets/kit.css")).text
     faded = re.findall(r"([^{}]*)\{[^{}]*opacity: 0\.", style)
-    see_through = [selector.strip() for selector in faded if not re.search(r'"img"|\.plot', selector)]
-    assert see_through == ["to", '.stepper button[aria-disabled="true"]']
-    accent, day, night = re.findall(r":root[^{]* \{([^{}]*--(?:accent|ink): #[^{}]*)\}", style)
-    for part in (accent + day, night):
-        colours = dict(re.findall(r"--([\w-]+): (#[0-9a-f]{6})", part.replace("#fff;", "#ffffff;")))
+    translucent_selectors = [
+        selector.strip() for selector in faded if not re.search(r'"img"|\.plot', selector)
+    ]
+    assert translucent_selectors == ["to", '.stepper button[aria-disabled="true"]']
+    accent, light_theme, dark_theme = re.findall(r":root[^{]* \{([^{}]*--(?:accent|ink): #[^{}]*)\}", style)
+    for theme in (accent + light_theme, dark_theme):
+        colours = dict(re.findall(r"--([\w-]+): (#[0-9a-f]{6})", theme.replace("#fff;", "#ffffff;")))
         pairs = [(name, "paper") for name in ("ink", "quiet", "accent", "bad")]
         pairs += [(name, "card") for name in ("ink", "quiet", "accent", "bad")]
         pairs += [(name, f"{name}-soft") for name in ("good", "bad", "warn")]
@@ -394,24 +409,24 @@ async def test_text_colours_meet_wcag_contrast_in_light_and_dark_mode():
 async def test_shared_rendering_gives_each_visitor_a_fresh_key_and_current_counts():
     async with running_platform() as platform:
         opens = {"windows": [{"opens_at": "2030-03-01T09:00:00Z"}]}
-        event, later = await platform.open_event(), await platform.open_event(**opens)
+        event, unopened_event = await platform.open_event(), await platform.open_event(**opens)
         pages = []
         for name in ("Eve", "Bob"):
             pages.append((await platform.public.get(f"/e/{event}")).text)
             await platform.register(event, person(name))
         assert [availability_notes(page)[0] for page in pages] == ["3 left", "2 left"]
-        texts = [await details(platform, later) for _ in range(2)]
-        assert len({Outline(page).hidden["key"] for page in texts}) == 2
-        first, second = (int(re.findall(r'data-opens="(\d+)"', text)[0]) for text in texts)
+        detail_pages = [await details(platform, unopened_event) for _ in range(2)]
+        assert len({Outline(page).hidden["key"] for page in detail_pages}) == 2
+        first, second = (int(re.findall(r'data-opens="(\d+)"', text)[0]) for text in detail_pages)
         assert first >= second > 0
-        assert "\0" not in "".join(pages + texts)
+        assert "\0" not in "".join(pages + detail_pages), "a placeholder was not filled in"
 
 
-@pytest.mark.parametrize("wanted", [1, 2])
-async def test_selling_out_during_checkout_asks_before_joining_the_waitlist(wanted):
+@pytest.mark.parametrize("ticket_count", [1, 2])
+async def test_selling_out_during_checkout_asks_before_joining_the_waitlist(ticket_count):
     async with running_platform() as platform:
-        event = await platform.open_event(pools=[{"key": "main", "capacity": wanted}])
-        form_data = await filled_form(platform, event) | {"n.std": str(wanted)}
+        event = await platform.open_event(pools=[{"key": "main", "capacity": ticket_count}])
+        form_data = await filled_form(platform, event) | {"n.std": str(ticket_count)}
         assert (await platform.register(event, person("Eve"))).status_code == 201
         page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 409

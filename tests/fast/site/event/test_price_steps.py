@@ -39,7 +39,7 @@ async def submit_form(platform, path, page, **fields):
 
 async def prices(platform, event):
     """Return the ticket prices of the event's latest registration, in cents."""
-    return [seat["price"]["amount_minor"] for seat in (await registrations(platform, event))[-1]["seats"]]
+    return [ticket["price"]["amount_minor"] for ticket in (await registrations(platform, event))[-1]["seats"]]
 
 
 async def order_form(platform, series, events, **tickets):
@@ -157,16 +157,19 @@ async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
 
 
 @pytest.mark.parametrize(
-    ("seat", "percent", "price_minor"), [({"price_minor": 600}, 50, 300), ({}, 100, 0), (None, 50, 1000)]
+    ("ticket_fields", "percent", "price_minor"),
+    [({"price_minor": 600}, 50, 300), ({}, 100, 0), (None, 50, 1000)],
 )
-async def test_repeated_rebooking_keeps_the_discount(seat, percent, price_minor):
+async def test_repeated_rebooking_keeps_the_discount(ticket_fields, percent, price_minor):
+    """With `ticket_fields=None`, the ticket type has a fixed price instead of a buyer-chosen one."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         codes = {"access_codes": [{"code": "FRIENDS", "discount": {"percent": percent}}]}
         _, events = await create_rebookable_series(
-            platform, **BUYER_CHOSEN_PRICE | codes | ({"categories": [REGULAR]} if seat is None else {})
+            platform,
+            **BUYER_CHOSEN_PRICE | codes | ({"categories": [REGULAR]} if ticket_fields is None else {}),
         )
-        body = person(access_code="FRIENDS") | {"seats": [{"category": "std"} | (seat or {})]}
+        body = person(access_code="FRIENDS") | {"seats": [{"category": "std"} | (ticket_fields or {})]}
         link = (await platform.register(events[0], body)).json()["link"]
         for event in events[1:3]:
             moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
@@ -181,8 +184,8 @@ async def test_walk_in_group_is_charged_across_price_steps():
         path = f"/v1/events/{event}/walk-ins"
         sale = {"category": "early", "count": 3, "scan_id": "1", "paid": True}
         door = platform.client(await platform.new_key("door"))
-        for wrong in (["early", "std"], ["early", "std", "hat"]):
-            assert (await door.post(path, json=sale | {"steps": wrong})).status_code == 422
+        for invalid_steps in (["early", "std"], ["early", "std", "hat"]):
+            assert (await door.post(path, json=sale | {"steps": invalid_steps})).status_code == 422
         assert (await door.post(path, json=sale | {"steps": ["early", "std", "std"]})).is_success
         assert await prices(platform, event) == [1500, 2000, 2000]
         assert (await registrations(platform, event))[0]["payment"]["paid_minor"] == 5500

@@ -62,8 +62,8 @@ def test_demand_is_estimated_per_event_and_ticket_type():
     for _ in range(3):
         demand.add("evt_a", ["std", "std"])
     demand.add("evt_b", ["vip"])
-    assert demand.estimate("evt_a", 100) == {"std": 150}
-    assert demand.estimate("evt_c", 100) == {}
+    assert demand.estimate("evt_a", registrations=100) == {"std": 150}
+    assert demand.estimate("evt_c", registrations=100) == {}
 
 
 def parse_server_sent_events(text):
@@ -93,13 +93,16 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
         ]
         await until(lambda: all(any(name in item for item in streamed) for name in (b"ada@", b"bob@")))
         await platform.start_processing()
-        ada, bob = [parse_server_sent_events((await item).text) for item in requests]
-        assert ada[0][0] == bob[0][0] == "place"
-        stored_updates = [data for name, data in bob if name == "place" and "location" in data]
+        ada_stream, bob_stream = [parse_server_sent_events((await item).text) for item in requests]
+        assert ada_stream[0][0] == bob_stream[0][0] == "place"
+        stored_updates = [data for name, data in bob_stream if name == "place" and "location" in data]
         assert stored_updates[0]["place_in_line"] == 1
         assert stored_updates[-1]["writes_to"] == "bob@example.org"
-        assert ada[-1][1]["registration"]["status"] == "confirmed"
-        assert (bob[-1][0], bob[-1][1]["refusal"]) == ("decision", "full")
+        _, ada_decision = ada_stream[-1]
+        assert ada_decision["registration"]["status"] == "confirmed"
+        event_name, bob_decision = bob_stream[-1]
+        assert event_name == "decision"
+        assert bob_decision["refusal"] == "full"
 
 
 async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypatch):
@@ -132,16 +135,16 @@ async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlis
                 f"/line/{event}?gets={gets}", json=body, headers={"idempotency-key": key}
             )
 
-        ada, bob = new_idempotency_key(), new_idempotency_key()
+        ada_key, bob_key = new_idempotency_key(), new_idempotency_key()
         for _ in range(2):
-            assert (await send("Ada", "seat", ada)).json()["registration"]["status"] == "confirmed"
-        response = await send("Bob", "seat", bob)
+            assert (await send("Ada", "seat", ada_key)).json()["registration"]["status"] == "confirmed"
+        response = await send("Bob", "seat", bob_key)
         assert (response.status_code, response.json()["pools"][0]["free"], response.json()["waiting"]) == (
             200,
             1,
             0,
         )
-        assert (await send("Bob", "waitlist", bob)).json()["registration"]["status"] == "waitlisted"
+        assert (await send("Bob", "waitlist", bob_key)).json()["registration"]["status"] == "waitlisted"
 
 
 async def test_request_keeps_its_position_during_a_slow_availability_lookup(monkeypatch):

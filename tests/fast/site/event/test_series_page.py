@@ -27,8 +27,8 @@ async def test_page_lists_available_dates_and_shows_full_ones_only_in_the_calend
         for _ in range(3):
             assert (await platform.register(occurrences[1], person("Ada"))).status_code == 201
         page = (await platform.public.get(f"/e/acme/{series}")).text
-        first, calendar = page.split('id="month"')
-        assert re.findall(r'href="/e/(evt_\w+)', first) == [occurrences[0], *occurrences[2:4]]
+        next_dates, calendar = page.split('id="month"')
+        assert re.findall(r'href="/e/(evt_\w+)', next_dates) == [occurrences[0], *occurrences[2:4]]
         assert re.findall(r'href="/e/(evt_\w+)', calendar) == [*occurrences[:2], occurrences[0]], (
             "the two dates in March, then the button's link"
         )
@@ -63,14 +63,14 @@ async def test_time_and_venue_are_shown_once_if_shared_and_otherwise_per_date():
 
         for occurrence in occurrences[1:]:
             await move(occurrence)
-        head, following = await heading_and_dates()
-        assert head == "Every Tuesday"
-        assert following.startswith("Tue 18 Mar 2031, 19:00")
-        assert "Tue 25 Mar 2031, 18:30 · The old mill" in following
+        heading, next_dates = await heading_and_dates()
+        assert heading == "Every Tuesday"
+        assert next_dates.startswith("Tue 18 Mar 2031, 19:00")
+        assert "Tue 25 Mar 2031, 18:30 · The old mill" in next_dates
         await move(occurrences[0])
-        head, following = await heading_and_dates()
-        assert head == "Every Tuesday, 18:30 · The old mill"
-        assert "mill" not in following
+        heading, next_dates = await heading_and_dates()
+        assert heading == "Every Tuesday, 18:30 · The old mill"
+        assert "mill" not in next_dates
 
 
 async def test_a_postponed_date_is_offered_until_it_begins():

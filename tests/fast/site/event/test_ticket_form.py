@@ -38,8 +38,8 @@ async def test_add_ons_are_chosen_with_their_ticket():
         assert [name for name in Outline(page).fields if name.startswith("s1.")] == ["s1.a.eat"]
         ordered = await submit_order_form(platform, event, **{"s0.g.slot": "rust", "s0.a.eat": "eat"})
         assert ordered.status_code == 303
-        (row,) = await registrations(platform, event)
-        assert [seat["category"] for seat in row["seats"]] == ["conf", "eat", "rust"]
+        (order,) = await registrations(platform, event)
+        assert [ticket["category"] for ticket in order["seats"]] == ["conf", "eat", "rust"]
 
 
 async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
@@ -66,8 +66,8 @@ async def test_changed_ticket_type_shows_its_questions_before_ordering():
         assert "s0.q.school" in Outline(response.text).fields
         again = Outline(response.text).hidden | ADA | {"s0.category": "day", "s0.q.school": "MIT"}
         assert (await platform.public.post(f"/e/{event}", data=again)).status_code == 303
-        (row,) = await registrations(platform, event)
-        assert row["seats"][0]["answers"] == {"school": "MIT"}
+        (order,) = await registrations(platform, event)
+        assert order["seats"][0]["answers"] == {"school": "MIT"}
 
 
 async def test_total_includes_tickets_addons_and_discount():
@@ -87,15 +87,15 @@ async def test_code_reveals_hidden_ticket_types_and_wrong_codes_are_rate_limited
     """Searching for "peaker" covers both the key "speaker" and the title "Speaker"."""
     async with running_platform() as platform:
         hidden = {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True}
-        categories = [*CONFERENCE["categories"], hidden]
+        ticket_types = [*CONFERENCE["categories"], hidden]
         codes = [{"code": "TALK", "categories": ["speaker"]}, {"code": "SALE", "discount": {"percent": 9}}]
-        event = await platform.open_event(**CONFERENCE | {"categories": categories}, access_codes=codes)
+        event = await platform.open_event(**CONFERENCE | {"categories": ticket_types}, access_codes=codes)
         assert "peaker" not in (await platform.public.get(f"/e/{event}")).text
         assert "peaker" not in (await platform.public.get(f"/e/{event}?code=sale")).text
         speaker_field = 'name="n.speaker" value="1"'
-        for code, categories in (("sale", ["conf", "day", "rust", "go", "eat"]), ("talk", ["speaker"])):
+        for code, ticket_types in (("sale", ["conf", "day", "rust", "go", "eat"]), ("talk", ["speaker"])):
             unlocked = (await platform.public.post(f"/v1/events/{event}/codes", json={"code": code})).json()
-            assert [item["category"] for item in unlocked["categories"]] == categories
+            assert [item["category"] for item in unlocked["categories"]] == ticket_types
         assert speaker_field in (await platform.public.get(f"/e/{event}?code=talk&utm_source=x")).text
         typed = ADA | {"n.conf": "1", "code": "talk", "redraw": "code"}
         assert speaker_field in (await platform.public.post(f"/e/{event}", data=typed)).text
@@ -112,23 +112,23 @@ async def test_code_reveals_hidden_ticket_types_and_wrong_codes_are_rate_limited
 async def test_entering_a_code_selects_its_ticket_type_up_to_its_remaining_uses():
     async with running_platform() as platform:
         speaker = {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True}
-        categories = [*CONFERENCE["categories"], speaker]
+        ticket_types = [*CONFERENCE["categories"], speaker]
         codes = [
             {"code": "TALK", "categories": ["speaker"], "uses": 1},
             {"code": "SALE", "discount": {"percent": 9}},
         ]
-        event = await platform.open_event(**CONFERENCE | {"categories": categories}, access_codes=codes)
+        event = await platform.open_event(**CONFERENCE | {"categories": ticket_types}, access_codes=codes)
 
-        async def chosen(**typed: str) -> list[str]:
+        async def selected_ticket_types(**typed: str) -> list[str]:
             sent = ADA | {"seats": "2", "s1.category": "conf"} | typed
             page = (await platform.public.post(f"/e/{event}", data=sent)).text
-            chosen = Outline(page).values | {"step": "details"} | {"redraw": "tickets"}
-            page = (await platform.public.post(f"/e/{event}", data=chosen)).text
+            form = Outline(page).values | {"step": "details"} | {"redraw": "tickets"}
+            page = (await platform.public.post(f"/e/{event}", data=form)).text
             return sorted(re.findall(r'name="s\d\.category" value="(\w+)"', page), reverse=True)
 
-        assert await chosen(code="talk", redraw="code") == ["speaker", "conf"]
-        assert await chosen(code="talk", redraw="total") == ["conf", "conf"]
-        assert await chosen(code="sale", redraw="code") == ["conf", "conf"]
+        assert await selected_ticket_types(code="talk", redraw="code") == ["speaker", "conf"]
+        assert await selected_ticket_types(code="talk", redraw="total") == ["conf", "conf"]
+        assert await selected_ticket_types(code="sale", redraw="code") == ["conf", "conf"]
         page = (await platform.public.get(f"/e/{event}?code=talk")).text
         assert "valid for 1 ticket<" in page
 
@@ -197,25 +197,30 @@ async def test_attendee_email_is_validated_and_stored():
         assert re.search(r'id="s1.email-error">\S', wrong.text)
         ordered = await submit_order_form(platform, event, **friend, **{"s1.email": "bob@example.org"})
         assert ordered.status_code == 303
-        (row,) = await registrations(platform, event)
-        assert row["seats"][1]["attendee"] == {"name": "Bob", "email": "bob@example.org"}
+        (order,) = await registrations(platform, event)
+        assert order["seats"][1]["attendee"] == {"name": "Bob", "email": "bob@example.org"}
 
 
 async def test_every_question_kind_is_stored_and_redisplayed_after_an_error():
     """`KINDS` maps each kind of question to a submitted value and the value that is stored."""
     async with running_platform() as platform:
         questions = [{"key": kind, "label": kind, "kind": kind, "required": True} for kind in KINDS]
-        several = {"key": "several", "label": "several", "kind": "multiple", "choices": {"a": "A", "b": "B"}}
+        multiple_choice = {
+            "key": "several",
+            "label": "several",
+            "kind": "multiple",
+            "choices": {"a": "A", "b": "B"},
+        }
         event = await platform.open_event(
-            **CONFERENCE, form={"version": 1, "questions": [*questions, several]}
+            **CONFERENCE, form={"version": 1, "questions": [*questions, multiple_choice]}
         )
         inputs = {f"q.{kind}": sent for kind, (sent, _) in KINDS.items()} | {"q.several.b": "true"}
-        faulty = (await submit_order_form(platform, event, **inputs, email="x")).text
-        assert '<option value="DE" selected>Germany</option>' in faulty
-        assert re.search(r'name="q.several.b"[^>]* checked', faulty)
+        error_page = (await submit_order_form(platform, event, **inputs, email="x")).text
+        assert '<option value="DE" selected>Germany</option>' in error_page
+        assert re.search(r'name="q.several.b"[^>]* checked', error_page)
         assert (await submit_order_form(platform, event, **inputs)).status_code == 303
-        (row,) = await registrations(platform, event)
-        assert row["answers"] == {kind: stored for kind, (_, stored) in KINDS.items()} | {"several": ["b"]}
+        (order,) = await registrations(platform, event)
+        assert order["answers"] == {kind: stored for kind, (_, stored) in KINDS.items()} | {"several": ["b"]}
 
 
 async def test_duplicate_email_warning_is_shown_only_to_the_same_browser():
@@ -243,8 +248,8 @@ async def test_payment_method_can_be_chosen_unless_the_order_is_free(method):
         account = {"account_holder": "Acme", "iban": "DE89 3704 0044 0532 0130 00", "days": 10}
         event = await platform.open_event(**CONFERENCE, payment={"at_door": True, "transfer": account})
         assert (await submit_order_form(platform, event, payment=method)).status_code == 303
-        (row,) = await registrations(platform, event)
-        assert row["payment"]["method"] == method
+        (order,) = await registrations(platform, event)
+        assert order["payment"]["method"] == method
         free = await platform.public.post(f"/e/{event}", data=ADA | {"s0.category": "day", "redraw": "total"})
         assert re.search('<fieldset id="paying"[^>]* hidden disabled>', free.text)
 

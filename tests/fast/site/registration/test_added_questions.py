@@ -22,14 +22,14 @@ TASTING = {
 }
 
 
-async def create_order(platform, *seats, **settings):
+async def create_order(platform, *tickets, **settings):
     """Open the tasting and register Ada.
 
     Return the event id, the order id and the path of the order's page.
     """
     await platform.wait_for_rules_adoption()
     event = await platform.open_event(**(TASTING | settings))
-    body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats or [{"category": "std"}]}
+    body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": tickets or [{"category": "std"}]}
     order = (await platform.register(event, body)).raise_for_status().json()
     return event, order["registration"]["id"], f"/r/{order['link']}"
 
@@ -39,8 +39,8 @@ async def fetch_order(platform, order):
 
 
 async def ticket_types_and_answers(platform, order):
-    seats = (await fetch_order(platform, order))["registration"]["seats"]
-    return [(seat["category"], seat["answers"]) for seat in seats]
+    tickets = (await fetch_order(platform, order))["registration"]["seats"]
+    return [(ticket["category"], ticket["answers"]) for ticket in tickets]
 
 
 @pytest.mark.parametrize("dialog", ["addons", "slots?seat=2"])
@@ -48,7 +48,7 @@ async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
     """The order is unchanged until the answers are valid, and a double submit counts once."""
     async with running_console() as (platform, _, _):
         _, order, page = await create_order(
-            platform, {"category": "std", "addons": ["juice"] * (dialog != "addons")}
+            platform, {"category": "std", "addons": [] if dialog == "addons" else ["juice"]}
         )
         buyer, before = Browser(platform.client()), await ticket_types_and_answers(platform, order)
         await buyer.open(f"{page}/{dialog}")
@@ -82,23 +82,25 @@ async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
 
 
 @pytest.mark.parametrize(
-    ("action", "body", "seat"),
+    ("action", "body", "ticket_number"),
     [
         ("addons", {"seat": 1, "category": "wine"}, 1),
         ("move", {"seat": 1, "category": "bar"}, 1),
         ("seats", {"category": "bar"}, 2),
     ],
 )
-async def test_an_answer_that_staff_skip_is_missing_until_it_is_given(action, body, seat):
+async def test_an_answer_that_staff_skip_is_missing_until_it_is_given(action, body, ticket_number):
     async with running_console() as (platform, _, sign_in):
         event, order, page = await create_order(platform)
         path, staff = f"/v1/registrations/{order}", await sign_in()
         (await platform.organizer.post(f"{path}/{action}", json=body)).raise_for_status()
-        assert (await fetch_order(platform, order))["missing_answers"] == [{"question": "born", "seat": seat}]
+        assert (await fetch_order(platform, order))["missing_answers"] == [
+            {"question": "born", "seat": ticket_number}
+        ]
         assert "Born: Answer missing" in await staff.open(f"/console/events/{event}/people/{order}")
         assert "Still to answer: Born" in await staff.open(page)
         await platform.organizer.patch(
-            path, json={"seats": [{"number": seat, "answers": {"born": "1990-01-01"}}]}
+            path, json={"seats": [{"number": ticket_number, "answers": {"born": "1990-01-01"}}]}
         )
         assert "missing_answers" not in await fetch_order(platform, order)
         assert "Still to answer" not in await staff.open(page)
@@ -114,9 +116,9 @@ async def test_a_transfer_and_a_box_office_sale_show_their_missing_answers():
         sale = await door.post(
             f"/v1/events/{event}/door-sales", json={"scan_id": "1", "seats": [{"category": "bar"}]}
         )
-        for seat, registration in enumerate((order, sale.json()["registration"]), 1):
+        for ticket_number, registration in enumerate((order, sale.json()["registration"]), 1):
             assert (await fetch_order(platform, registration))["missing_answers"] == [
-                {"question": "born", "seat": seat}
+                {"question": "born", "seat": ticket_number}
             ]
 
 
@@ -125,8 +127,8 @@ async def test_the_answer_for_a_former_extra_blocks_no_other_answer():
     fruit = {"key": "fruit", "label": "Fruit", "scope": "seat", "required": True, "categories": ["juice"]}
     form = {"version": 1, "questions": [*TASTING["form"]["questions"], fruit]}
     async with running_console() as (platform, _, _):
-        seat = {"category": "std", "addons": ["wine"], "answers": {"born": "1990-01-01"}}
-        _, order, page = await create_order(platform, seat, form=form)
+        ticket = {"category": "std", "addons": ["wine"], "answers": {"born": "1990-01-01"}}
+        _, order, page = await create_order(platform, ticket, form=form)
         buyer = Browser(platform.client())
         await buyer.open(f"{page}/slots?seat=2")
         await buyer.send({"category": "juice"})

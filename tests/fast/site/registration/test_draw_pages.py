@@ -43,14 +43,14 @@ async def test_the_event_explains_its_draw_in_five_sentences(beacon):
         assert response.headers["cache-control"].startswith("public")
         rules = response.text.partition("<ol")[2].partition("</ol>")[0]
         assert (rules.count("<li>"), visible_text(rules).count("."), "weaker" in rules) == (5, 5, not beacon)
-        [proof] = [address for address in Outline(response.text).addresses if "/draw" in address]
-        await fetch_html(platform, proof)
+        [verification_path] = [address for address in Outline(response.text).addresses if "/draw" in address]
+        await fetch_html(platform, verification_path)
 
 
 @pytest.mark.parametrize("guests", [0, 2])
 async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
     async with running_platform() as platform:
-        event = await open_draw(platform, 2, payment=PAYMENT_METHODS)
+        event = await open_draw(platform, seats=2, payment=PAYMENT_METHODS)
         for number in range(guests):
             added = await platform.organizer.post(
                 f"/v1/events/{event}/registrations",
@@ -118,17 +118,17 @@ async def test_pages_say_that_entries_are_late_while_waiting_for_the_beacon():
     async with running_platform() as platform:
         platform.beacon.is_down = True
         event = await open_draw(platform, beacon=True)
-        early, (slow, code) = (
+        confirmed_path, (unconfirmed_path, code) = (
             await create_confirmed_entry(platform, event, "Ada"),
             await create_unverified_entry(platform, event, "Bob"),
         )
         await fetch_html(platform, f"/e/{event}")
         await pass_time(platform, event, "closed_ms")
-        public = await fetch_html(platform, f"/e/{event}")
-        assert ENTRY_TEXTS["running"] in public and ENTRY_TEXTS["no_advantage"] not in public
-        assert ENTRY_TEXTS["confirm_late"] in await fetch_html(platform, f"{slow}?code={code}")
-        late = f"/r/{(await platform.register(event, person('Cy'))).json()['link']}"
-        for path, text_key in ((early, "beacon_lead"), (late, "late_lead")):
+        event_page = await fetch_html(platform, f"/e/{event}")
+        assert ENTRY_TEXTS["running"] in event_page and ENTRY_TEXTS["no_advantage"] not in event_page
+        assert ENTRY_TEXTS["confirm_late"] in await fetch_html(platform, f"{unconfirmed_path}?code={code}")
+        late_path = f"/r/{(await platform.register(event, person('Cy'))).json()['link']}"
+        for path, text_key in ((confirmed_path, "beacon_lead"), (late_path, "late_lead")):
             text = await fetch_html(platform, path)
             assert ENTRY_TEXTS[text_key] in text and "data-stream" not in text
 
@@ -151,8 +151,8 @@ async def test_each_entrant_sees_their_own_draw_position(payment):
         assert ["went to place 1." in pages[place] for place in (1, 2, 3, 4)] == [False, True, True, True]
         assert "next in line" in pages[2] and "number 3 in line" in pages[4]
         assert not any("data-stream" in pages[place] for place in (2, 3, 4))
-        public = await fetch_html(platform, f"/e/{event}")
-        assert ENTRY_TEXTS["check"] in public and "Join the waitlist" in public
+        event_page = await fetch_html(platform, f"/e/{event}")
+        assert ENTRY_TEXTS["check"] in event_page and "Join the waitlist" in event_page
 
 
 async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
@@ -164,11 +164,16 @@ async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
         submitted = await platform.public.post(
             f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"}
         )
-        waiting, words = await fetch_html(platform, submitted.headers["location"]), texts("en", "pages")
-        assert words["line_begin"] in waiting
-        assert not [name for name in ("line", "line_order", "in_line_soon") if words[name] in waiting]
-        reload = re.search(r'href="(\?[^"]*)"[^>]*>\s*Reload', waiting)[1].replace("&amp;", "&")
-        assert words["line_order"] not in await fetch_html(
+        waiting_page, page_texts = (
+            await fetch_html(platform, submitted.headers["location"]),
+            texts("en", "pages"),
+        )
+        assert page_texts["line_begin"] in waiting_page
+        assert not [
+            name for name in ("line", "line_order", "in_line_soon") if page_texts[name] in waiting_page
+        ]
+        reload = re.search(r'href="(\?[^"]*)"[^>]*>\s*Reload', waiting_page)[1].replace("&amp;", "&")
+        assert page_texts["line_order"] not in await fetch_html(
             platform, submitted.url.join(submitted.headers["location"]).join(reload)
         )
 

@@ -27,7 +27,7 @@ from veltrix.schemas.email_typos import suggest_email_correction
 
 
 @pytest.mark.parametrize(
-    ("typed", "suggestion"),
+    ("form_data", "suggestion"),
     [
         ("ada@gmial.com", "ada@gmail.com"),
         ("Ada.L@GMAIL.CO", "Ada.L@gmail.com"),
@@ -42,8 +42,8 @@ from veltrix.schemas.email_typos import suggest_email_correction
         ("", None),
     ],
 )
-def test_only_clear_typos_of_well_known_domains_get_a_suggestion(typed, suggestion):
-    assert suggest_email_correction(typed) == suggestion
+def test_only_clear_typos_of_well_known_domains_get_a_suggestion(form_data, suggestion):
+    assert suggest_email_correction(form_data) == suggestion
 
 
 async def register_with_email(platform: Platform, event: str, email: str, name: str = "Ada") -> str:
@@ -97,14 +97,14 @@ async def test_email_change_takes_effect_after_confirmation():
         assert "ada@gmial.com" in (await platform.public.get(f"/r/{link}")).text
         confirmed = await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
         assert confirmed.status_code == 303, confirmed.text
-        new = (await platform.public.get(confirmed.headers["location"])).text
-        assert "E-mail address changed." in new
-        assert "gmial" not in new
-        before = await platform.public.get(f"/r/{link}")
-        assert before.status_code == 410
-        assert "a new e-mail address" in before.text
-        assert "Find my tickets" in before.text
-        assert "copied" not in before.text
+        new_page = (await platform.public.get(confirmed.headers["location"])).text
+        assert "E-mail address changed." in new_page
+        assert "gmial" not in new_page
+        old_link_response = await platform.public.get(f"/r/{link}")
+        assert old_link_response.status_code == 410
+        assert "a new e-mail address" in old_link_response.text
+        assert "Find my tickets" in old_link_response.text
+        assert "copied" not in old_link_response.text
         _, (recipient, mail) = mails(platform)
         assert recipient == "ada@gmial.com"
         assert "ada@gmail.com" not in mail.as_string()
@@ -129,27 +129,27 @@ async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, m
     """
     async with running_platform() as platform:
         event = await platform.open_event()
-        link, other = [
+        link, other_link = [
             await register_with_email(platform, event, f"{name}@example.org") for name in ("ada", "eve")
         ]
-        typed = {"key": new_idempotency_key(), "email": "ada@example.com"}
-        path = (await platform.public.post(f"/r/{link}/address", data=typed)).headers["location"]
+        form_data = {"key": new_idempotency_key(), "email": "ada@example.com"}
+        path = (await platform.public.post(f"/r/{link}/address", data=form_data)).headers["location"]
         assert "A link is on its way" in (await platform.public.get(path)).text
-        (action,) = await platform.notification_settings.actions(0, 9)
+        (action,) = await platform.notification_settings.actions(after_seq=0, limit=9)
         now_ms = platform.clock.now_ms()
         await platform.notices.carry_out(action, Progress(), now_ms, [notice_for_direct_mail(action, EMAIL)])
-        (claimed,) = await platform.notices.claim(now_ms, 1, 60_000)
-        again_ms = now_ms + 5_000 if status is NoticeStatus.PENDING else None
+        (claimed,) = await platform.notices.claim(now_ms, limit=1, lease_ms=60_000)
+        retry_at_ms = now_ms + 5_000 if status is NoticeStatus.PENDING else None
         await platform.notices.finish(
-            [Result(claimed.notice.id, claimed.fence, status, "", now_ms, again_ms)]
+            [Result(claimed.notice.id, claimed.fence, status, "", now_ms, retry_at_ms)]
         )
         page = (await platform.public.get(path)).text
         assert f"{message} ada@example.com." in page
         assert 'value="ada@example.com"' in page
         assert ("Open it to confirm" in page) is (status not in FAILED)
         assert ("data-under-way" in page) is (status is NoticeStatus.PENDING)
-        for wrong in (path.replace(link, other), path[:-9], f"{path}é"):
-            page = await platform.public.get(wrong)
+        for invalid_path in (path.replace(link, other_link), path[:-9], f"{path}é"):
+            page = await platform.public.get(invalid_path)
             assert page.status_code == 200
             assert "ada@example.com" not in page.text
         assert (await platform.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
@@ -160,28 +160,28 @@ async def test_email_change_replaces_unclaimed_ticket_links():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(attendee_names=True)
-        seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        created = (await platform.register(event, person() | {"seats": seats})).json()
-        old = created["link"]
-        view = (await platform.public.get(f"/v1/registrations/{old}")).json()
-        _, seat = view["registration"]["seats"]
-        friend = f"/r/{seat['claim_link']}"
-        typed = {"key": new_idempotency_key(), "email": "ada@example.com"}
-        assert (await platform.public.post(f"/r/{old}/address", data=typed)).status_code == 303
+        tickets = [{"category": "std"}, {"category": "std", "answers_later": True}]
+        created = (await platform.register(event, person() | {"seats": tickets})).json()
+        old_link = created["link"]
+        view = (await platform.public.get(f"/v1/registrations/{old_link}")).json()
+        _, ticket = view["registration"]["seats"]
+        old_claim_path = f"/r/{ticket['claim_link']}"
+        form_data = {"key": new_idempotency_key(), "email": "ada@example.com"}
+        assert (await platform.public.post(f"/r/{old_link}/address", data=form_data)).status_code == 303
         confirmed = await platform.public.post(
             link_in(mails(platform)[0][1]), data={"key": new_idempotency_key()}
         )
         assert confirmed.status_code == 303, confirmed.text
         page_path = confirmed.headers["location"].partition("?")[0]
-        typed = {"key": new_idempotency_key(), "name": "Bob", "email": "bob@example.org"}
-        assert (await platform.public.post(f"{friend}/change", data=typed)).status_code == 410
+        form_data = {"key": new_idempotency_key(), "name": "Bob", "email": "bob@example.org"}
+        assert (await platform.public.post(f"{old_claim_path}/change", data=form_data)).status_code == 410
         path = f"/v1{page_path.replace('/r/', '/registrations/')}"
-        _, seat = (await platform.public.get(path)).json()["registration"]["seats"]
-        claimed = await platform.public.post(f"/r/{seat['claim_link']}/change", data=typed)
+        _, ticket = (await platform.public.get(path)).json()["registration"]["seats"]
+        claimed = await platform.public.post(f"/r/{ticket['claim_link']}/change", data=form_data)
         assert claimed.status_code == 303, claimed.text
         cancelled = await platform.public.post(
             f"{path}/cancel",
-            json={"seat": seat["number"]},
+            json={"seat": ticket["number"]},
             headers={"idempotency-key": new_idempotency_key()},
         )
         assert cancelled.status_code == 200, cancelled.text
@@ -192,19 +192,19 @@ async def test_email_change_invalidates_all_ticket_codes_of_the_order():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
         friends = [{"attendee": {"name": "Bob", "email": "bob@example.org"}}, {"answers_later": True}]
-        seats = [{"category": "std"} | item for item in ({}, *friends)]
-        created = (await platform.register(event, person() | {"seats": seats})).json()
-        typed = {"key": new_idempotency_key(), "email": "ada@example.com"}
-        await platform.public.post(f"/r/{created['link']}/address", data=typed)
+        tickets = [{"category": "std"} | item for item in ({}, *friends)]
+        created = (await platform.register(event, person() | {"seats": tickets})).json()
+        form_data = {"key": new_idempotency_key(), "email": "ada@example.com"}
+        await platform.public.post(f"/r/{created['link']}/address", data=form_data)
         confirm_link = link_in(mails(platform)[0][1])
         assert "get a new ticket too" in (await platform.public.get(confirm_link)).text
         await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
-        before = created["registration"]["seats"]
-        assert not any([await admitted(platform, event, seat["ticket"]) for seat in before])
+        original_tickets = created["registration"]["seats"]
+        assert not any([await admitted(platform, event, ticket["ticket"]) for ticket in original_tickets])
         claimed, unclaimed = (
             f"/v1/registrations/"
-            f"{platform.signer.ticket_link(created['registration']['id'], seat['number'], 1)}"
-            for seat in before[1:]
+            f"{platform.signer.ticket_link(created['registration']['id'], ticket['number'], holder=1)}"
+            for ticket in original_tickets[1:]
         )
         (current_ticket,) = (await platform.public.get(claimed)).json()["registration"]["seats"]
         assert await admitted(platform, event, current_ticket["ticket"])
@@ -216,30 +216,39 @@ async def test_attendee_email_change_replaces_their_link_and_code():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event()
         friend = {"name": "Bob", "email": "bob@gmial.com"}
-        seats = [{"category": "std"}, {"category": "std", "attendee": friend}]
-        created = (await platform.register(event, person("Ada") | {"seats": seats})).json()["registration"]
-        page_path = f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], 1)}"
+        tickets = [{"category": "std"}, {"category": "std", "attendee": friend}]
+        created = (await platform.register(event, person("Ada") | {"seats": tickets})).json()["registration"]
+        page_path = (
+            f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], holder=1)}"
+        )
         assert f"{page_path}/address" in (await platform.public.get(f"{page_path}?all=1")).text
         form_data = {"key": new_idempotency_key(), "email": "bob@gmail.com"}
         assert (await platform.public.post(f"{page_path}/address", data=form_data)).status_code == 303
         confirm_link = link_in(mails(platform)[0][1])
         assert "get a new ticket too" not in (await platform.public.get(confirm_link)).text
-        new = f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], 2)}"
+        new_page_path = (
+            f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], holder=2)}"
+        )
         for _ in range(2):
             confirmed = await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
-            assert (confirmed.status_code, confirmed.headers["location"].partition("?")[0]) == (303, new)
-        assert "bob@gmail.com" in (await platform.public.get(f"{new}?all=1")).text
+            assert (confirmed.status_code, confirmed.headers["location"].partition("?")[0]) == (
+                303,
+                new_page_path,
+            )
+        assert "bob@gmail.com" in (await platform.public.get(f"{new_page_path}?all=1")).text
         assert (await platform.public.get(page_path)).status_code == 410
         assert not await admitted(platform, event, created["seats"][1]["ticket"])
         assert [recipient for recipient, _ in mails(platform)] == ["bob@gmail.com", "bob@gmial.com"]
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["email"] == "ada@example.org"
         assert row["seats"][1]["attendee"]["email"] == "bob@gmail.com"
-        await platform.public.post(f"{new}/address", data=form_data | {"key": new_idempotency_key()})
-        same = await platform.public.post(
+        await platform.public.post(
+            f"{new_page_path}/address", data=form_data | {"key": new_idempotency_key()}
+        )
+        same_address_response = await platform.public.post(
             link_in(mails(platform)[-1][1]), data={"key": new_idempotency_key()}
         )
-        assert (await platform.public.get(same.headers["location"])).status_code == 200
+        assert (await platform.public.get(same_address_response.headers["location"])).status_code == 200
 
 
 async def test_api_email_change_is_rate_limited_and_rejects_forged_tokens():
@@ -268,9 +277,9 @@ async def test_page_warns_when_mail_to_the_address_is_suppressed(reason, message
     async with running_platform() as platform:
         event = await platform.open_event()
         link = await register_with_email(platform, event, "ada@example.org")
-        address = email_hashes(platform.signer, "acme", "ada@example.org")[0]
+        email_hash = email_hashes(platform.signer, "acme", "ada@example.org")[0]
         await platform.notification_settings.suppress(
-            [Suppression("acme", address, EVERY_CATEGORY, reason, created_ms=1)]
+            [Suppression("acme", email_hash, EVERY_CATEGORY, reason, created_ms=1)]
         )
         page = (await platform.public.get(f"/r/{link}")).text
         assert message in page
@@ -283,35 +292,38 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         friends = [{"name": name, "email": f"{name}@gmial.com"} for name in ("bob", "eve")]
-        seats = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
-        created = (await platform.register(event, person("Ada") | {"seats": seats})).json()
+        tickets = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
+        created = (await platform.register(event, person("Ada") | {"seats": tickets})).json()
         path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
         assert "didn’t arrive" not in (await platform.public.get(path)).text
-        address = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
-        bounce = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, created_ms=1)
+        email_hash = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
+        bounce = Suppression("acme", email_hash, EVERY_CATEGORY, Reason.BOUNCE, created_ms=1)
         await platform.notification_settings.suppress([bounce])
         page = (await platform.public.get(path)).text
         assert "The ticket for bob didn’t arrive" in page
         dialog = (await platform.public.get(f"{path}/friend")).text
         assert re.findall(r'value="(\w+@[^"]+)', dialog) == ["bob@gmail.com"]
         for email in ("bob", "Bob@gmial.com"):
-            typed = {"key": new_idempotency_key(), "seat": str(numbers[1]), "email": email}
-            wrong = await platform.public.post(f"{path}/friend", data=typed)
+            form_data = {"key": new_idempotency_key(), "seat": str(numbers[1]), "email": email}
+            wrong = await platform.public.post(f"{path}/friend", data=form_data)
             assert wrong.status_code == 422
             assert 'aria-invalid="true"' in wrong.text
-        typed |= {"key": new_idempotency_key(), "email": "bob@gmail.com"}
+        form_data |= {"key": new_idempotency_key(), "email": "bob@gmail.com"}
         for _ in range(2):
-            confirmed = await platform.public.post(f"{path}/friend", data=typed, follow_redirects=True)
+            confirmed = await platform.public.post(f"{path}/friend", data=form_data, follow_redirects=True)
             assert "Address saved." in confirmed.text and "didn’t arrive" not in confirmed.text
         other = {"key": new_idempotency_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
         assert (await platform.public.post(f"{path}/friend", data=other)).status_code != 303
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [seat["attendee"]["email"] for seat in row["seats"][1:]] == ["bob@gmail.com", "eve@gmial.com"]
-        facts = await platform.ledger.facts(0, 0, 100)
+        assert [ticket["attendee"]["email"] for ticket in row["seats"][1:]] == [
+            "bob@gmail.com",
+            "eve@gmial.com",
+        ]
+        facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
         assert [str(item.kind) for item in addressees(facts[-1].fact)] == ["ticket"], "only bob gets a mail"
         codes = [item["ticket"] for item in created["registration"]["seats"]]
         assert [await admitted(platform, event, code) for code in codes] == [True, False, True]
-        assert platform.signer.ticket(event, numbers[1], 2) in confirmed.text
+        assert platform.signer.ticket(event, numbers[1], holder=2) in confirmed.text
 
 
 async def test_one_mail_has_the_links_to_all_registrations():
@@ -340,8 +352,8 @@ async def test_one_mail_has_the_links_to_all_registrations():
 async def test_ticket_mail_distinguishes_registrations_in_the_page_language():
     async with running_platform() as platform:
         event = await platform.open_event()
-        for seats in (1, 2):
-            assert (await platform.register(event, person("Ada", seats))).status_code == 201
+        for ticket_count in (1, 2):
+            assert (await platform.register(event, person("Ada", ticket_count))).status_code == 201
         response = await platform.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
         assert response.status_code == 303
         await wait_for_ticket_mails(platform)

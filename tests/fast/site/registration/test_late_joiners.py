@@ -35,13 +35,13 @@ async def seated_and_waiting(platform):
     Return Ada's order id and the path of Bo's order page.
     """
     event = await platform.open_event(**COURSE)
-    seats = {"seats": [{"category": "std", "addons": ["exam"]}]}
-    orders = [(await platform.register(event, person(name) | seats)).json() for name in ("Ada", "Bo")]
-    seated, waiting = (order["registration"]["id"] for order in orders)
-    for path in f"{seated}/approve", f"{seated}/confirm", f"{waiting}/approve":
+    tickets = {"seats": [{"category": "std", "addons": ["exam"]}]}
+    orders = [(await platform.register(event, person(name) | tickets)).json() for name in ("Ada", "Bo")]
+    confirmed_id, waitlisted_id = (order["registration"]["id"] for order in orders)
+    for path in f"{confirmed_id}/approve", f"{confirmed_id}/confirm", f"{waitlisted_id}/approve":
         assert (await platform.organizer.post(f"/v1/registrations/{path}", json={})).is_success
     wall_clock.move_to("2031-05-10T12:00")
-    return seated, f"/r/{orders[1]['link']}"
+    return confirmed_id, f"/r/{orders[1]['link']}"
 
 
 @pytest.mark.parametrize(("rules", "price", "total"), [(12, "€180", "€220"), (13, "€90", "€130")])
@@ -49,9 +49,9 @@ async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
     """Version 12 of the decision rules still charges the full price."""
     async with running_platform(rules_version=rules) as platform:
         await platform.wait_for_rules_adoption()
-        seated, page = await seated_and_waiting(platform)
+        confirmed_id, page = await seated_and_waiting(platform)
         assert set(re.findall(r"€\d+", await fetch_html(platform, page))) == {price, "€40"}
-        await platform.organizer.post(f"/v1/registrations/{seated}/cancel")
+        await platform.organizer.post(f"/v1/registrations/{confirmed_id}/cancel")
         assert f"Please transfer {total}" in words(await fetch_html(platform, page))
 
 
@@ -59,8 +59,8 @@ async def test_add_on_has_the_same_payment_deadline_as_its_ticket():
     """Applicants have seven days to pay (until 17 May), instead of the five days for other bank transfers."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        seated, page = await seated_and_waiting(platform)
-        await platform.organizer.post(f"/v1/registrations/{seated}/cancel")
+        confirmed_id, page = await seated_and_waiting(platform)
+        await platform.organizer.post(f"/v1/registrations/{confirmed_id}/cancel")
         assert set(re.findall(r"by (\d+) May", await fetch_html(platform, page))) == {"17"}
 
 

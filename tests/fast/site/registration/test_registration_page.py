@@ -40,10 +40,10 @@ async def submit_form(platform: Platform, path: str, **fields: Any) -> str:
     )
 
 
-def ticket_number(created: dict[str, Any], category: str) -> int:
+def ticket_number(created: dict[str, Any], ticket_type: str) -> int:
     """Return the number of the ticket of this type."""
-    seats = created["registration"]["seats"]
-    return next(int(seat["number"]) for seat in seats if seat["category"] == category)
+    tickets = created["registration"]["seats"]
+    return next(int(ticket["number"]) for ticket in tickets if ticket["category"] == ticket_type)
 
 
 async def test_waitlisted_addon_is_shown_not_charged_and_can_be_cancelled():
@@ -65,10 +65,10 @@ async def test_waitlisted_addon_is_shown_not_charged_and_can_be_cancelled():
 
 async def test_tickets_are_numbered_per_order_without_addons():
     async with running_platform() as platform:
-        two = {"category": "conf", "addons": ["go", "eat"]}, {"category": "conf"}
-        created, path = await conference(platform, *two, returning=True)
+        two_tickets = {"category": "conf", "addons": ["go", "eat"]}, {"category": "conf"}
+        created, path = await conference(platform, *two_tickets, returning=True)
         first, second = [
-            item["number"] for item in created["registration"]["seats"] if not item.get("addon_to")
+            ticket["number"] for ticket in created["registration"]["seats"] if not ticket.get("addon_to")
         ]
         text = await read(platform, path)
         assert re.findall(r"(Ticket \d+) of 2", text) == ["Ticket 1", "Ticket 2"]
@@ -81,18 +81,18 @@ async def test_tickets_are_numbered_per_order_without_addons():
 
 
 async def test_waitlist_page_shows_the_position_and_that_payment_comes_later():
-    rule = "you wait for that too"
+    unwanted_text = "you wait for that too"
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        assert rule not in (await platform.public.get(f"/e/{event}")).text
+        assert unwanted_text not in (await platform.public.get(f"/e/{event}")).text
         links = [
             (await platform.register(event, person(name))).json()["link"] for name in ("Eve", "Bob", "Ada")
         ]
-        next_one, last = [await read(platform, f"/r/{link}") for link in links[1:]]
-        assert "You’re next in line." in next_one
-        assert "You’re number 2 in line." in last
-        for text in (next_one, last):
-            assert rule not in text
+        first_page, second_page = [await read(platform, f"/r/{link}") for link in links[1:]]
+        assert "You’re next in line." in first_page
+        assert "You’re number 2 in line." in second_page
+        for text in (first_page, second_page):
+            assert unwanted_text not in text
             assert "You pay only if you get a ticket." in text
 
 
@@ -102,26 +102,30 @@ async def test_page_shows_bank_account_reference_and_deadline():
         text = await read(platform, path)
         assert re.search(r"Please transfer €125 by \d+ \w+", words_on(text))
         assert "DE89 3704 0044 0532 0130 00" in text
-        reference = (await platform.public.get(f"/v1{path.replace('/r/', '/registrations/')}")).json()
-        assert reference["registration"]["payment"]["reference"] in text
+        view = (await platform.public.get(f"/v1{path.replace('/r/', '/registrations/')}")).json()
+        assert view["registration"]["payment"]["reference"] in text
         assert "/confirm" not in text
 
 
 async def test_ticket_link_shows_and_cancels_only_that_ticket():
     async with running_platform() as platform:
         created, path = await conference(platform, {"category": "conf"}, BOB)
-        seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.ticket_link(created['registration']['id'], seat, 1)}"
+        guest_ticket_number = created["registration"]["seats"][1]["number"]
+        ticket_path = (
+            f"/r/{platform.signer.ticket_link(created['registration']['id'], guest_ticket_number, holder=1)}"
+        )
         text = await read(platform, ticket_path)
         assert "bob@example.org" in text
         assert not re.search(r"\bada\b", text.lower())  # random ids and links can contain these letters
         assert text.count('class="qr"') == 1
         assert "€" not in text
-        offered = await submit_form(platform, f"{ticket_path}/offer", seat=seat)
-        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
-        assert url is not None
-        assert "Bob has a ticket for you" in await read(platform, url[1])
-        assert "Ticket cancelled" in await submit_form(platform, f"{ticket_path}/cancel", seat=seat)
+        offer_dialog = await submit_form(platform, f"{ticket_path}/offer", seat=guest_ticket_number)
+        offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
+        assert offer_match is not None
+        assert "Bob has a ticket for you" in await read(platform, offer_match[1])
+        assert "Ticket cancelled" in await submit_form(
+            platform, f"{ticket_path}/cancel", seat=guest_ticket_number
+        )
         assert "You’re going" in await read(platform, path)
 
 
@@ -131,33 +135,33 @@ async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
             "version": 1,
             "questions": [{"key": "diet", "label": "Diet?", "scope": "seat", "required": True}],
         }
-        seats = [{"category": "conf", "answers": {"diet": "x"}}] * 2
+        tickets = [{"category": "conf", "answers": {"diet": "x"}}] * 2
         event = await platform.open_event(**CONFERENCE, form=form, payment={"at_door": True})
-        created = (await platform.register(event, person("Ada") | {"seats": seats})).json()
-        path, seat = f"/r/{created['link']}", created["registration"]["seats"][1]["number"]
-        offered = await submit_form(platform, f"{path}/offer", seat=seat)
-        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
-        assert url is not None
-        page = await platform.public.get(url[1])
+        created = (await platform.register(event, person("Ada") | {"seats": tickets})).json()
+        path, second_ticket_number = f"/r/{created['link']}", created["registration"]["seats"][1]["number"]
+        offer_dialog = await submit_form(platform, f"{path}/offer", seat=second_ticket_number)
+        offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
+        assert offer_match is not None
+        page = await platform.public.get(offer_match[1])
         assert "Ada has a ticket for you" in page.text
         assert "You pay €100 at the door." in page.text
         form_data = Outline(page.text).hidden | {"name": "Fay", "email": "fay@example.org"}
-        wrong = await platform.public.post(url[1], data=form_data)
-        assert wrong.status_code == 422
-        assert re.search(r'id="s0.q.diet-error">\S', wrong.text)
-        form_data |= Outline(wrong.text).hidden | {"s0.q.diet": "vegan"}
-        responses = [await platform.public.post(url[1], data=form_data) for _ in range(2)]
+        rejected = await platform.public.post(offer_match[1], data=form_data)
+        assert rejected.status_code == 422
+        assert re.search(r'id="s0.q.diet-error">\S', rejected.text)
+        form_data |= Outline(rejected.text).hidden | {"s0.q.diet": "vegan"}
+        responses = [await platform.public.post(offer_match[1], data=form_data) for _ in range(2)]
         assert [item.status_code for item in responses] == [303, 303]
         assert responses[0].headers["location"] == responses[1].headers["location"]
-        new = responses[0].headers["location"]
-        text = await read(platform, new)
+        recipient_path = responses[0].headers["location"]
+        text = await read(platform, recipient_path)
         assert "fay@example.org" in text
         assert "Ada" not in text
-        assert 'value="vegan"' in await read(platform, new.replace("?", "/change?"))
+        assert 'value="vegan"' in await read(platform, recipient_path.replace("?", "/change?"))
         text = await read(platform, path)
         assert "Passed on" in text
         assert "Fay" not in text
-        ended = await platform.public.get(url[1])
+        ended = await platform.public.get(offer_match[1])
         assert ended.status_code == 410
         assert "This offer has ended" in ended.text
 
@@ -165,12 +169,18 @@ async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
 async def test_offer_for_a_cancelled_event_shows_the_cancellation_instead_of_a_ticket():
     async with running_platform() as platform:
         created, path = await conference(platform)
-        offered = await submit_form(platform, f"{path}/offer", seat=ticket_number(created, "conf"))
-        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
-        assert url is not None
-        form_data = Outline(await read(platform, url[1])).hidden | {"name": "Fay", "email": "fay@example.org"}
+        offer_dialog = await submit_form(platform, f"{path}/offer", seat=ticket_number(created, "conf"))
+        offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
+        assert offer_match is not None
+        form_data = Outline(await read(platform, offer_match[1])).hidden | {
+            "name": "Fay",
+            "email": "fay@example.org",
+        }
         await platform.organizer.post(f"/v1/events/{created['registration']['event']}/cancel")
-        for page in (await platform.public.get(url[1]), await platform.public.post(url[1], data=form_data)):
+        for page in (
+            await platform.public.get(offer_match[1]),
+            await platform.public.post(offer_match[1], data=form_data),
+        ):
             assert page.status_code == 409
             assert "The event is cancelled" in page.text
             assert "Accept ticket" not in page.text
@@ -181,14 +191,14 @@ async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
         event = await platform.open_event(**CONFERENCE, payment={"at_door": True})
         await platform.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
         created = (await platform.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
-        offered = await submit_form(
+        offer_dialog = await submit_form(
             platform, f"/r/{created['link']}/offer", seat=ticket_number(created, "conf")
         )
-        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
-        assert url is not None
-        offer = await read(platform, url[1])
+        offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
+        assert offer_match is not None
+        offer = await read(platform, offer_match[1])
         assert "Ada has a place on the waitlist for you" in offer
-        for text in (offered, offer):
+        for text in (offer_dialog, offer):
             assert "stays part of the order" in text
             assert not re.search("a ticket for you|alone|at the door", text)
 
@@ -196,22 +206,25 @@ async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
 async def test_an_offer_names_who_made_it():
     async with running_platform() as platform:
         created, path = await conference(platform, {"category": "conf"}, BOB)
-        registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.ticket_link(registration, seat, 1)}"
+        registration, guest_ticket_number = (
+            created["registration"]["id"],
+            created["registration"]["seats"][1]["number"],
+        )
+        ticket_path = f"/r/{platform.signer.ticket_link(registration, guest_ticket_number, holder=1)}"
         for giver, page in (("Ada", path), ("Bob", ticket_path)):
-            offered = await submit_form(platform, f"{page}/offer", seat=seat)
-            url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
-            assert url is not None
-            assert f"{giver} has a ticket for you" in await read(platform, url[1])
+            offer_dialog = await submit_form(platform, f"{page}/offer", seat=guest_ticket_number)
+            offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
+            assert offer_match is not None
+            assert f"{giver} has a ticket for you" in await read(platform, offer_match[1])
 
 
 async def test_fully_transferred_order_shows_passed_on_instead_of_cancelled():
     async with running_platform() as platform:
         created, path = await conference(platform)
-        offered = await submit_form(platform, f"{path}/offer", seat=ticket_number(created, "conf"))
-        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
-        assert url is not None
-        await submit_form(platform, url[1], name="Fay", email="fay@example.org")
+        offer_dialog = await submit_form(platform, f"{path}/offer", seat=ticket_number(created, "conf"))
+        offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
+        assert offer_match is not None
+        await submit_form(platform, offer_match[1], name="Fay", email="fay@example.org")
         text = await read(platform, path)
         assert "<h1>Passed on</h1>" in text
         assert "cancelled" not in text.lower()
@@ -257,8 +270,10 @@ async def test_an_attendee_changes_their_own_answers():
         created, path = await conference(
             platform, {"category": "conf"}, BOB | {"answers": {"diet": ["a"]}}, form=form
         )
-        seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.ticket_link(created['registration']['id'], seat, 1)}"
+        guest_ticket_number = created["registration"]["seats"][1]["number"]
+        ticket_path = (
+            f"/r/{platform.signer.ticket_link(created['registration']['id'], guest_ticket_number, holder=1)}"
+        )
         page = await platform.public.get(f"{ticket_path}/change")
         assert "Secret?" not in page.text
         assert re.search(r'name="s0.q.diet.a"[^>]* checked', page.text)
@@ -282,10 +297,12 @@ async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(is_waitlis
         )
         created = [
             (await platform.register(event, person(name, category="conf"))).json() for name in ("Eve", "Ada")
-        ][is_waitlisted]
-        ref = f"/v1/registrations/{created['link']}"
-        seat = created["registration"]["seats"][0]["number"]
-        offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
+        ][1 if is_waitlisted else 0]
+        registration_path = f"/v1/registrations/{created['link']}"
+        first_ticket_number = created["registration"]["seats"][0]["number"]
+        offer = (
+            await platform.public.post(f"{registration_path}/offers", json={"seat": first_ticket_number})
+        ).json()["offer"]
         body, key = (
             {"contact": {"name": "Fay", "email": "fay@example.org"}},
             {"idempotency-key": new_idempotency_key()},
@@ -307,14 +324,23 @@ async def test_guest_and_offer_recipient_are_not_sent_to_the_decision_url(lost):
     """
     async with running_platform() as platform:
         created, _ = await conference(platform, {"category": "conf"}, BOB)
-        registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
-        guest = platform.signer.ticket_link(registration, seat, 1)
-        ref = f"/v1/registrations/{created['link']}"
-        offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
+        registration, guest_ticket_number = (
+            created["registration"]["id"],
+            created["registration"]["seats"][1]["number"],
+        )
+        guest_link = platform.signer.ticket_link(registration, guest_ticket_number, holder=1)
+        registration_path = f"/v1/registrations/{created['link']}"
+        offer = (
+            await platform.public.post(f"{registration_path}/offers", json={"seat": guest_ticket_number})
+        ).json()["offer"]
         platform.log.fault = OutcomeUnknown("lost") if lost else None
         fay = {"contact": {"name": "Fay", "email": "fay@example.org"}}
         for path, body, location in (
-            (f"/v1/registrations/{guest}/cancel", {"seat": seat}, f"/v1/registrations/{guest}"),
+            (
+                f"/v1/registrations/{guest_link}/cancel",
+                {"seat": guest_ticket_number},
+                f"/v1/registrations/{guest_link}",
+            ),
             (f"/v1/offers/{offer}/accept", fay, f"/v1/offers/{offer}"),
         ):
             await platform.stop_processing()
@@ -340,16 +366,16 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         event = await platform.open_event(
             attendee_names=True, form={"version": 1, "questions": [question]}, venue="Old Town Hall"
         )
-        first, later = {"category": "std", "answers": {"diet": "all"}}, {"category": "std"}
-        refused = await platform.register(event, person() | {"seats": [first, later]})
+        buyer_ticket, guest_ticket = {"category": "std", "answers": {"diet": "all"}}, {"category": "std"}
+        refused = await platform.register(event, person() | {"seats": [buyer_ticket, guest_ticket]})
         assert refused.status_code == 422
-        later["answers_later"] = True
-        created = (await platform.register(event, person() | {"seats": [first, later]})).json()
-        seats = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
+        guest_ticket["answers_later"] = True
+        created = (await platform.register(event, person() | {"seats": [buyer_ticket, guest_ticket]})).json()
+        tickets = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
             "seats"
         ]
-        assert "claim_link" not in seats[0]
-        ticket_path = f"/r/{seats[1]['claim_link']}"
+        assert "claim_link" not in tickets[0]
+        ticket_path = f"/r/{tickets[1]['claim_link']}"
         assert ticket_path in (await platform.public.get(f"/r/{created['link']}")).text
         page = await platform.public.get(ticket_path, follow_redirects=True)
         assert "This ticket is for you" in page.text
@@ -370,22 +396,29 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         assert row["seats"][1]["attendee"] == attendee
         assert row["seats"][1]["answers"] == {"diet": "vegan"}
         assert ticket_path not in (await platform.public.get(f"/r/{created['link']}")).text
-        late = {"key": new_idempotency_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
+        second_claim = {
+            "key": new_idempotency_key(),
+            "name": "Eve",
+            "email": "eve@example.org",
+            "s0.q.diet": "all",
+        }
         for overrides in ({}, {"redraw": "de"}):
-            second = await platform.public.post(f"{ticket_path}/change?lang=en", data=late | overrides)
+            second = await platform.public.post(
+                f"{ticket_path}/change?lang=en", data=second_claim | overrides
+            )
             assert second.status_code == 409
             assert "Someone else has claimed this ticket" in second.text
             assert "Byron" not in second.text and 'name="name"' not in second.text
         assert (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
-        twice = await platform.public.post(
-            f"{ticket_path}/change", data=late | attendee | {"s0.q.diet": "vegan"}
+        resubmitted = await platform.public.post(
+            f"{ticket_path}/change", data=second_claim | attendee | {"s0.q.diet": "vegan"}
         )
-        assert twice.status_code == 303, "the claimant may resubmit the form"
-        again = await platform.public.patch(
+        assert resubmitted.status_code == 303, "the claimant may resubmit the form"
+        email_change = await platform.public.patch(
             f"/v1{ticket_path.replace('/r/', '/registrations/')}",
             json={"contact": {"email": "eve@example.org"}},
         )
-        assert again.status_code == 422
+        assert email_change.status_code == 422
 
 
 async def test_each_cancellation_option_has_its_own_refund_and_form():
@@ -430,8 +463,10 @@ async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
     """The buyer's dialogs redirect to the ticket, and the ticket's dialogs do not name the buyer."""
     async with running_platform() as platform:
         created, _ = await conference(platform, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
-        seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.ticket_link(created['registration']['id'], seat, 1)}"
+        guest_ticket_number = created["registration"]["seats"][1]["number"]
+        ticket_path = (
+            f"/r/{platform.signer.ticket_link(created['registration']['id'], guest_ticket_number, holder=1)}"
+        )
         for dialog in ("addons", "date", "friend", "invoice", "refund-account"):
             assert (await platform.public.get(f"{ticket_path}/{dialog}")).headers[
                 "location"

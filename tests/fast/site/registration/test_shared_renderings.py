@@ -106,15 +106,15 @@ async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(
         assert ["reader1@" in page for page in shared] == [False, True, False]
 
 
-def random_order(rng: random.Random, sale: str, number: int) -> dict:
+def random_order(rng: random.Random, scenario: str, number: int) -> dict:
     name = rng.choice([*NAMES, "All tickets", "1"])
-    first = TICKETS[0] if sale == "add-ons" else {"category": "std"}
-    guest = first | {"attendee": {"name": rng.choice([name, f"Guest {number}"])}}
+    ticket = TICKETS[0] if scenario == "add-ons" else {"category": "std"}
+    guest = ticket | {"attendee": {"name": rng.choice([name, f"Guest {number}"])}}
     order = {
         "contact": {"name": name, "email": f"reader{number}@{rng.choice(['example.org', 'gmial.com'])}"},
-        "seats": rng.choice([[first], [first, first], [first, guest]]),
+        "seats": rng.choice([[ticket], [ticket, ticket], [ticket, guest]]),
     }
-    if sale == "questions":
+    if scenario == "questions":
         order["answers"] = {"diet": f"Diet {number}", "news": rng.random() < 0.3}
     return order
 
@@ -132,15 +132,15 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
 
 
 @pytest.mark.usefixtures("unexpiring_caches")
-@pytest.mark.parametrize("sale", EVENTS_BY_SCENARIO)
-async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(sale):
-    rng, view = random.Random(sale), RegistrationViewBuilder.view
+@pytest.mark.parametrize("scenario", EVENTS_BY_SCENARIO)
+async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(scenario):
+    rng, view = random.Random(scenario), RegistrationViewBuilder.view
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        event = await platform.open_event(**EVENTS_BY_SCENARIO[sale])
-        orders = [(await platform.register(event, random_order(rng, sale, n))).json() for n in range(16)]
-        for order in orders if sale == "paid online" else ():
+        event = await platform.open_event(**EVENTS_BY_SCENARIO[scenario])
+        orders = [(await platform.register(event, random_order(rng, scenario, n))).json() for n in range(16)]
+        for order in orders if scenario == "paid online" else ():
             payment = await start_online_payment(platform, order["link"])
             await platform.public.post(f"/practice-payments/{payment['id']}", data={"do": "pay"})
             returned = await platform.public.get(f"/r/{order['link']}/paid")
@@ -155,12 +155,14 @@ async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes
             with patch.object(
                 platform.clock, "now_ms", return_value=platform.clock.now_ms()
             ):  # pages count minutes
-                with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as built:
+                with patch.object(
+                    RegistrationViewBuilder, "view", autospec=True, side_effect=view
+                ) as view_spy:
                     shared = {path: await read(path) for path in rng.sample(paths, len(paths))}
                 with plain_rendering():
                     for path in paths:
                         assert shared[path] == await read(path)
-            return len(paths) - built.call_count
+            return len(paths) - view_spy.call_count
 
         assert await compare_and_count_cache_hits()
         assert sum([await change_at_random(platform, rng, order["registration"]) for order in orders[::2]])
@@ -209,9 +211,9 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
                 for link, tags in zip(reversed(links), ("en", "en,de", "en,fr", "en,es"), strict=True)
             ]
 
-        with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as built:
+        with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as view_spy:
             shared = await read_pages()
-        assert built.call_count == 2
+        assert view_spy.call_count == 2
         with plain_rendering():
             assert shared == await read_pages()
 

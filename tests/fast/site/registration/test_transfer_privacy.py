@@ -39,11 +39,11 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
     async with transfer_harness() as harness:
         public = harness.platform.public
         registration, first_link = await pay_and_cancel_box_ticket(harness)
-        received, ada_link, bo_link = await harness.pass_on(
+        received_id, ada_link, bo_link = await harness.pass_on(
             way, first_link if by == "holder" else registration
         )
         harness.seen["bo"] = [harness.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
-        assert (received == registration) == (ada_link != first_link) == (way == "all")
+        assert (received_id == registration) == (ada_link != first_link) == (way == "all")
         assert "You get €37 back" in await harness.page("ada", ada_link)
         page = await harness.page("bo", bo_link)
         assert "Paid by someone else" in page and "€" not in page
@@ -51,16 +51,16 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
         assert "Someone else paid for this ticket" in await harness.page("bo", bo_link, dialog="cancel")
         assert "refund-account" not in harness.seen["bo"][-1]
 
-        ticket = (await public.get(f"/v1/registrations/{bo_link}")).json()["registration"]["seats"][0][
+        ticket_number = (await public.get(f"/v1/registrations/{bo_link}")).json()["registration"]["seats"][0][
             "number"
         ]
         harness.seen["bo"].append(
-            str(await harness.post(bo_link, "addons", {"seat": ticket, "category": "meal"}))
+            str(await harness.post(bo_link, "addons", {"seat": ticket_number, "category": "meal"}))
         )
         assert (await harness.mails()).keys() == {"bo"}
-        assert (await harness.pay(received, 1300)).keys() == {"bo"}
-        own_invoices = (await harness.post(bo_link, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
-        assert [(invoice["id"], invoice["total_minor"]) for invoice in own_invoices] == [(4, 1300)]
+        assert (await harness.pay(received_id, 1300)).keys() == {"bo"}
+        bo_invoices = (await harness.post(bo_link, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
+        assert [(invoice["id"], invoice["total_minor"]) for invoice in bo_invoices] == [(4, 1300)]
         page = await harness.page("bo", bo_link, dialog="cancel")
         assert "You get €6.50 back By bank transfer." in page
         assert "What someone else paid is refunded to them." in page
@@ -77,7 +77,7 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
         assert saved.status_code == 303
         assert "DE89 … 3000" in await harness.page("ada", ada_link)
         assert "Which account should it go to?" in await harness.page("bo", bo_link)
-        mails = await harness.pay(received, -6350 if way == "all" else -2650)
+        mails = await harness.pay(received_id, -6350 if way == "all" else -2650)
         assert "been refunded €6.50" in mails["bo"]
         assert f"been refunded {'€57' if way == 'all' else '€20'} " in mails["ada"]
         await harness.page("ada", ada_link)
@@ -102,7 +102,7 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
         ]
         ada_private += ["€37", "€74", "€20", "€57"]
         assert [word for word in ada_private if word in " ".join(harness.seen["bo"])] == []
-        bo_private = ["Newman", BO["email"], own_invoices[0]["number"], bo_link, "Supper", "€13", "€6.50"]
+        bo_private = ["Newman", BO["email"], bo_invoices[0]["number"], bo_link, "Supper", "€13", "€6.50"]
         assert [word for word in bo_private if word in " ".join(harness.seen["ada"])] == []
 
 
@@ -181,7 +181,7 @@ async def test_the_buyer_corrects_their_invoice_with_the_order_link():
         _, ada_link, _ = await harness.pass_on("all", registration)
         form = ADDRESS | {"name": "Analytical Engines", "key": new_idempotency_key()}
         assert (await harness.platform.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
-        await harness.wait_for_document_mail(ada_link, 3)
+        await harness.wait_for_document_mail(ada_link, number=3)
         assert len(harness.seen["bo"]) == 1
         export = await harness.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         assert "Analytical Engines" in export.text
@@ -230,9 +230,9 @@ async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erase
     """
     async with transfer_harness() as harness:
         registration, _ = await pay_and_cancel_box_ticket(harness)
-        received, ada_link, _ = await harness.pass_on(way, registration)
-        await harness.post(received, "cancel")
-        await harness.wait_for_document_mail(ada_link, 4)
+        received_id, ada_link, _ = await harness.pass_on(way, registration)
+        await harness.post(received_id, "cancel")
+        await harness.wait_for_document_mail(ada_link, number=4)
         export = await harness.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         (event,) = export.json()["events"]
         assert {"handed_over", "refund_owed"} <= {notice["kind"] for notice in event["notices"]}
@@ -243,8 +243,9 @@ async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erase
         remaining = {notice for notice, mail in sent.items() if mail.recipient == other["email"]}
         if erased is ADA:
             remaining = {notice for notice in remaining if b"Lovelace" not in sent[notice].content}
-        assert harness.mailbox.sent.keys() == remaining != set()
-        assert (await harness.pay(received, -2000)).keys() == ({"ada"} if other is ADA else set())
+        assert remaining
+        assert harness.mailbox.sent.keys() == remaining
+        assert (await harness.pay(received_id, -2000)).keys() == ({"ada"} if other is ADA else set())
 
 
 async def former_holders_data(harness, registration):

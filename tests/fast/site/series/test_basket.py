@@ -72,11 +72,11 @@ async def place_competing_orders(platform, events, random):
     """Use up a random share of the early tickets, mats and code uses on all dates but one."""
     for event in random.sample(events, len(events) - 1):
         for number in range(random.randint(0, 3)):
-            seat = {"category": random.choice(["early", "std"]), "addons": random.choice([[], ["mat"]])}
+            ticket = {"category": random.choice(["early", "std"]), "addons": random.choice([[], ["mat"]])}
             await platform.register(
                 event,
                 person(f"Guest{number}", payment="at_door", access_code=random.choice([None, "MEMBER"]))
-                | {"seats": [seat]},
+                | {"seats": [ticket]},
             )
 
 
@@ -94,14 +94,15 @@ async def buy(platform, path, selection, typed):
 
 
 async def order_summaries(platform, events):
+    """Return (total in cents, answers, ticket details) for each event's latest order, omitting mats."""
     return [
         (
             order["payment"]["total_minor"],
             order["answers"],
             [
-                [seat.get(name) for name in ("category", "price", "slot", "answers")]
-                for seat in order["seats"]
-                if seat["category"] != "mat"
+                [ticket.get(name) for name in ("category", "price", "slot", "answers")]
+                for ticket in order["seats"]
+                if ticket["category"] != "mat"
             ],
         )
         for order in await last_orders(platform, events)
@@ -124,7 +125,7 @@ async def test_dates_have_the_same_fields_and_prices_together_as_one_by_one(seed
         assert fields == set().union(*(own_fields for own_fields, _ in singles))
         orders = await order_summaries(platform, together)
         assert orders == await order_summaries(platform, alone)
-        assert total_minor == sum(minor for _, minor in singles) == sum(order[0] for order in orders)
+        assert total_minor == sum(minor for _, minor in singles) == sum(total for total, *_ in orders)
 
 
 @pytest.mark.parametrize("waitlist", [None, {"size": 5}])
@@ -145,7 +146,7 @@ async def test_summary_names_the_date_on_which_code_and_add_on_are_unavailable(w
         assert "Total €43.00" in words_on(page)
         first, second = [await submit(platform, path, page) for _ in range(2)]
         assert first.headers["location"] == second.headers["location"]
-        assert [order[0] for order in await order_summaries(platform, events)] == [1150, 2000, 1150]
+        assert [total for total, *_ in await order_summaries(platform, events)] == [1150, 2000, 1150]
 
 
 async def test_dates_that_need_a_code_are_booked_once_it_is_entered():
@@ -169,12 +170,12 @@ async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkey
             BookingOperations.create_booking,
         )
 
-        async def after_a_new_price(*arguments):
-            categories = [STANDARD | {"price": {"amount_minor": 2100}}, MAT]
-            await platform.organizer.patch(f"/v1/events/{events[2]}", json={"categories": categories})
+        async def raise_price_then_book(*arguments):
+            ticket_types = [STANDARD | {"price": {"amount_minor": 2100}}, MAT]
+            await platform.organizer.patch(f"/v1/events/{events[2]}", json={"categories": ticket_types})
             return await create_booking(*arguments)
 
-        monkeypatch.setattr(BookingOperations, "create_booking", after_a_new_price)
+        monkeypatch.setattr(BookingOperations, "create_booking", raise_price_then_book)
         refused = await submit(platform, path, page)
         assert refused.status_code == 409
         assert "Total €61.00" in words_on(refused.text)

@@ -22,7 +22,7 @@ from tests.support.series.bookings import book, booking
 from tests.support.series.course_transfers import book_course_by_transfer
 from tests.support.series.courses import create_course_series
 from tests.support.series.date_changes import submit_date_change
-from tests.support.series.passes import book as visit
+from tests.support.series.passes import book as book_visit
 from tests.support.series.passes import buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series, dates
@@ -161,7 +161,7 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
             await buy_pass(platform, sale),
             [item["event"] for item in await dates(platform, series)],
         )
-        links = [(await visit(platform, pass_link, item)).json()["link"] for item in events[:2]]
+        links = [(await book_visit(platform, pass_link, item)).json()["link"] for item in events[:2]]
         page = await fetch_html(platform, f"/r/{links[0]}")
         assert f"/r/{pass_link}?" in page
         assert "is back on your pass" not in page
@@ -179,7 +179,7 @@ async def test_rebooked_registration_records_the_date_it_replaces():
     async with running_platform() as platform:
         _, events = await create_individually_sold_dates(platform, changeable_until=24)
         link = (await platform.register(events[0], person("Ada", payment="at_door"))).json()["link"]
-        for event, before in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
+        for event, previous_start in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
             link = (
                 (await submit_date_change(platform, link, event))
                 .headers["location"]
@@ -190,7 +190,7 @@ async def test_rebooked_registration_records_the_date_it_replaces():
             contact = await decrypt_contact(
                 platform.service.base.ports.vault, await platform.ledger.registration(created["id"])
             )
-            assert contact.instead_of == DateBefore(before, booked=False)
+            assert contact.instead_of == DateBefore(previous_start, booked=False)
 
 
 async def test_cancelled_held_date_links_to_the_payment_for_the_other_dates():

@@ -36,7 +36,7 @@ async def test_response_is_identical_for_known_unknown_and_repeated_addresses():
         )
         text = (await platform.public.get(responses[0].headers["location"])).text
         assert "If there are tickets for this address, an e-mail is on its way." in text
-        actions = await platform.notification_settings.actions(0, 10)
+        actions = await platform.notification_settings.actions(after_seq=0, limit=10)
         assert len(actions) == 2  # Ada's repeated request queues no third action
         ada_address_hash = (await platform.ledger.registration(created["registration"]["id"])).person
         assert actions[0].addresses == (ada_address_hash,)
@@ -48,7 +48,7 @@ async def test_api_resends_tickets_and_returns_404_for_an_unknown_event():
         event = await platform.open_event()
         response = await platform.public.post(f"/v1/events/{event}/tickets", json=ADA)
         assert (response.status_code, response.content) == (204, b"")
-        assert len(await platform.notification_settings.actions(0, 10)) == 1
+        assert len(await platform.notification_settings.actions(after_seq=0, limit=10)) == 1
         assert (await platform.public.post("/v1/events/evt_x/tickets", json=ADA)).status_code == 404
 
 

@@ -65,7 +65,7 @@ async def test_calendar_sequence_rises_when_the_event_moves():
             sequences.append(entry["sequence"])
             times = {"starts_at": f"2031-10-0{day}T19:00", "ends_at": f"2031-10-0{day}T22:00"}
             assert (await platform.organizer.patch(f"/v1/events/{event}", json=times)).status_code == 200
-        facts = await platform.ledger.facts(0, 0, 100)
+        facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
         assert sequences[0] < sequences[1]
         # Facts are numbered changes. `facts[-2]` is the first move, which the second download includes.
         assert sequences[1] >= facts[-2].seq
@@ -81,7 +81,7 @@ async def test_cancelled_registration_offers_no_files():
 
 
 class BlockingIsolation:
-    """A fake isolated task runner whose tasks block until `free` is set, and then fail."""
+    """A fake isolated task runner whose tasks block until `released` is set, and then fail."""
 
     def __init__(self):
         self.running, self.free = 0, asyncio.Event()

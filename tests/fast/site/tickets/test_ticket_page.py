@@ -34,7 +34,7 @@ async def test_link_redirects_to_the_tickets_on_the_day_of_the_event(starts_in_h
 
 async def test_ticket_pages_of_a_cancelled_registration_redirect_to_the_order():
     async with running_platform() as platform:
-        link = (await platform.register(await platform.open_event(**times(3)))).json()["link"]
+        link = (await platform.register(await platform.open_event(**times(begins_h=3)))).json()["link"]
         await platform.public.post(f"/v1/registrations/{link}/cancel")
         assert (await platform.public.get(f"/r/{link}")).status_code == 200
         for name in ("tickets", "wallet"):

@@ -131,7 +131,8 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
 
             await eventually(live_phone_notified_again)
             voided_pass = read_pass_json(await phone.get(f"{service}/passes/{pass_type}/{serial}"))
-            assert (voided_pass["voided"], "barcodes" in voided_pass) == (True, False)
+            assert voided_pass["voided"] is True
+            assert "barcodes" not in voided_pass
             assert (await phone.delete(f"{path}/{serial}")).status_code == 200
             assert (await phone.get(path)).status_code == 204
 
@@ -153,18 +154,18 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating_
         assert (ticket["classId"], ticket["state"]) == (ticket_class["id"], "ACTIVE")
         await platform.organizer.patch(f"/v1/events/{event}", json={"title": "New name"})
 
-        async def renamed():
+        async def is_renamed():
             return (
                 google_server.objects[ticket_class["id"]]["eventName"]["defaultValue"]["value"] == "New name"
             )
 
-        await eventually(renamed)
+        await eventually(is_renamed)
         await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
 
-        async def void():
+        async def is_inactive():
             return google_server.objects[ticket["id"]]["state"] == "INACTIVE"
 
-        await eventually(void)
+        await eventually(is_inactive)
         assert "barcode" not in google_server.objects[ticket["id"]]
         google_server.is_down = True
         bob_link = (await platform.register(event, person("Bob"))).json()["link"]
@@ -185,14 +186,30 @@ async def test_passes_have_no_web_service_when_updates_are_disabled(files):
 
 
 def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
-    long = "Ü" * 500
-    times = ("2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00")
+    long_text = "Ü" * 500
+    starts_at = "2031-10-04T19:00:00+02:00"
+    ends_at = "2031-10-04T22:00:00+02:00"
     url = f"https://tickets.example.org/t/{'a' * 26}/{'T' * 25}"
     content = WalletPassContent(
-        f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", long, long, long, *times, long, long, url, "T" * 25,
-        "#336699", "en",
-    )  # fmt: skip
-    token = settings_with_wallets(files).google_passes.link(content, 1_900_000_000).removeprefix(SAVE_URL)
+        f"reg_{'0' * 32}",
+        seat=1,
+        holder=0,
+        event=f"evt_{'0' * 32}",
+        title=long_text,
+        organizer=long_text,
+        venue=long_text,
+        starts_at=starts_at,
+        ends_at=ends_at,
+        name=long_text,
+        category=long_text,
+        code=url,
+        ticket="T" * 25,
+        colour="#336699",
+        language="en",
+    )
+    token = (
+        settings_with_wallets(files).google_passes.link(content, now_s=1_900_000_000).removeprefix(SAVE_URL)
+    )
     assert len(token) <= GOOGLE_TOKEN_MAX_CHARS
     payload = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["payload"]
     assert payload["eventTicketObjects"][0]["ticketHolderName"].startswith("ÜÜÜ")
@@ -210,7 +227,7 @@ async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating_s
             link = (await platform.register(event, visit(name, f"entry/{number}"))).json()["link"]
             await platform.public.get(f"/r/{link}/google-wallet/{number}")
 
-        def starts():
+        def start_times():
             classes = (
                 google_server.objects[ticket["classId"]]
                 for ticket in google_server.objects.values()
@@ -219,9 +236,9 @@ async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating_s
             return [ticket_class["dateTime"]["start"][11:16] for ticket_class in classes]
 
         async def have_moved():
-            return starts() == ["20:00", "20:30"]
+            return start_times() == ["20:00", "20:30"]
 
-        assert starts() == ["19:00", "19:30"]
+        assert start_times() == ["19:00", "19:30"]
         path, later = f"/v1/events/{event}/reschedule", {"starts_at": "2031-10-04T20:00"}
         assert (await platform.organizer.get(f"{path}-impact", params=later)).json()["wallet_passes"] == 2
         await platform.organizer.post(path, json=later)
